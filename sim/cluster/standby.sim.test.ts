@@ -3,10 +3,14 @@ import { afterEach, assert, beforeAll, expect, test } from "vitest";
 import { changeLimits } from "../../src/base/limits/limits.ts";
 import { loadScripts } from "../../src/lua/loaded-engine.ts";
 import { itemsOf, textOf } from "../../src/resp/reply-reader.ts";
+import {
+  type StandbyState,
+  StandbyStateStore,
+} from "../../src/server/features/standby/standby-state.ts";
 import type { Promotion, StandbyReport } from "../../src/server/report/types.ts";
 import { internalsOf } from "../../src/replica/testing/internals.ts";
 import type { Machine } from "./machine.ts";
-import { CLIENT_PORT } from "./server.ts";
+import { CLIENT_PORT, type ServerKnobs } from "./server.ts";
 import { ChangeFeedFixture } from "./testing/change-feed-fixture.ts";
 import type { PlainValue } from "./testing/cluster-fixture.ts";
 
@@ -16,6 +20,7 @@ type Shape = readonly [number, number];
 const KEYS = Array.from({ length: 60 }, (_, at) => `key:${at}`);
 /** These keys are in slots 3300 and 7365. */
 const PAIR = ["{b}list", "{c}list"];
+const DATABASES = Array.from({ length: 16 }, (_, at) => at);
 
 beforeAll(loadScripts);
 afterEach(() => changeLimits({}));
@@ -30,9 +35,14 @@ class Regions {
     this.standby = standby;
   }
 
-  static async of(primaryShape: Shape, standbyShape: Shape, seed = 1): Promise<Regions> {
+  static async of(
+    primaryShape: Shape,
+    standbyShape: Shape,
+    seed = 1,
+    standbyKnobs: Partial<ServerKnobs> = {},
+  ): Promise<Regions> {
     const primary = await ChangeFeedFixture.withRetention(...primaryShape, "10mb", seed);
-    const regions = new Regions(primary, await primary.addCluster(...standbyShape));
+    const regions = new Regions(primary, await primary.addCluster(...standbyShape, standbyKnobs));
     await primary.send("MSET", ...KEYS.flatMap((key) => [key, "x".repeat(50)]));
     const hosts = primary.fleet.names.map((name) => `${name}:${CLIENT_PORT}`).join();
     assert.equal(await regions.standby.send("KV.FOLLOW", "START", hosts), "OK");
@@ -225,27 +235,154 @@ test("a standby that loses its primary during a resync is promoted with its data
 test("the first snapshot needs no empty database", async () => {
   const primary = await ChangeFeedFixture.withRetention(1, 1, "10mb");
   const standby = await primary.addCluster(1);
-  await callAll(primary, ...marks(...Array.from({ length: 16 }, (_, at) => at)));
+  await callAll(primary, ...marks(...DATABASES));
   await standby.send("KV.FOLLOW", "START", `${primary.fleet.names[0]}:${CLIENT_PORT}`);
   await standby.poll("it is complete", async () => (await standby.send("GET", "k")) === "0");
   expect(await databaseSizesOf(standby)).toEqual(await databaseSizesOf(primary));
 });
 
-test("a resync that lacks databases stalls, and keeps the data", async () => {
-  const regions = await Regions.of([1, 1], [1, 1]);
-  const { primary, standby } = regions;
-  await callAll(primary, ...marks(1, 2, 3, 4, 5, 6, 7, 8));
-  await regions.replicateMarker();
-  const before = await contentsOf(standby);
-  await missChanges(regions, ["DEL", KEYS[0]!]);
-  await standby.poll("it stalls", async () =>
-    /empty database.*FLUSHALL/.test(`${reportOf(standby).problem}`),
+function stateOf({ fleet }: ChangeFeedFixture): StandbyState {
+  return new StandbyStateStore(fleet.leader!.server!.resp.systemData).state!;
+}
+
+async function allContentsOf(site: ChangeFeedFixture): Promise<unknown[]> {
+  const values = await callAll(
+    site,
+    ...DATABASES.flatMap((at) => [
+      ["SELECT", `${at}`],
+      ["GET", "k"],
+    ]),
   );
-  expect(await contentsOf(standby)).toEqual(before);
-  await missChanges(regions, ...[6, 7, 8].flatMap((each) => [["SELECT", `${each}`], ["FLUSHDB"]]));
+  return [await contentsOf(site), await databaseSizesOf(site), values];
+}
+
+/** Returns regions that use `count` databases, and whose resyncs take many batches. */
+async function regionsUsing(
+  count: number,
+  standbyShape: Shape,
+  onDisk: ServerKnobs["onDisk"] = "none",
+): Promise<Regions> {
+  changeLimits({ standbyBatchBytes: 200, catchUpMsMax: 300, feedSnapshotKeysMax: 2 });
+  const regions = await Regions.of([1, 1], standbyShape, 1, { onDisk });
+  await callAll(regions.primary, ...marks(...DATABASES.slice(0, count)));
+  await regions.write(5);
   await regions.replicateMarker();
-  await standby.advance(100);
-  expect(await databaseSizesOf(standby)).toEqual(await databaseSizesOf(primary));
+  return regions;
+}
+
+async function untilResynced({ standby }: Regions): Promise<void> {
+  await standby.until(() => stateOf(standby).hidden !== undefined);
+  await standby.until(() => stateOf(standby).hidden === undefined);
+}
+
+test.each([
+  [2, 2, "all"],
+  [9, 1, "none"],
+  [16, 2, "all"],
+] as const)(
+  "a resync of %i databases into %i shards, %s on disk, shows only whole data, also in searches",
+  async (count, shards, onDisk) => {
+    const regions = await regionsUsing(count, [1, shards], onDisk);
+    const { primary, standby } = regions;
+    await callAll(primary, ["HSET", "b:1", "year", "1"], ["HSET", "b:2", "year", "2"]);
+    await regions.replicateMarker();
+    await standby.send(..."FT.CREATE books PREFIX 1 b: SCHEMA year NUMERIC".split(" "));
+    const read = async (...words: string[]): Promise<string> =>
+      String(await standby.send(...words)).replace(/^LOADING .*/, "LOADING");
+    const [found, counted] = [new Set<string>(), new Set<string>()];
+    const readBoth = async (): Promise<void> => {
+      found.add(await read("FT.SEARCH", "books", "@year:[1 9]", "NOCONTENT"));
+      counted.add(await read("EXISTS", ...KEYS));
+    };
+    await readBoth();
+    await missChanges(regions, ["DEL", "b:1"], ["HSET", "b:3", "year", "3"], ["SWAPDB", "1", "15"]);
+    await standby.until(() => stateOf(standby).hidden !== undefined);
+    await standby.poll("it has switched", async () => {
+      await readBoth();
+      return stateOf(standby).hidden === undefined;
+    });
+    await readBoth();
+    if (count > 8) for (const seen of [found, counted]) seen.delete("LOADING");
+    expect([[...found], [...counted]]).toEqual([["2,b:1,b:2", "2,b:2,b:3"], ["60"]]);
+    expect(await allContentsOf(standby)).toEqual(await allContentsOf(primary));
+  },
+);
+
+test.each(["FLUSHDB", "FLUSHALL", "SWAPDB 0 15"])("a spooled resync includes %s", async (line) => {
+  const regions = await regionsUsing(16, [1, 1]);
+  const { primary, standby } = regions;
+  await missChanges(regions, ["DEL", KEYS[0]!]);
+  await standby.until(() => (stateOf(standby).resync?.spool?.chunks ?? 0) > 15);
+  await callAll(primary, line.split(" "), ["MSET", ...KEYS.slice(30).flatMap((key) => [key, "1"])]);
+  expect(stateOf(standby).resync).toBeDefined();
+  await untilResynced(regions);
+  await regions.replicateMarker();
+  expect(await allContentsOf(standby)).toEqual(await allContentsOf(primary));
+});
+
+test.each([
+  ["earlier", "while it spools", ({ resync }) => (resync?.spool?.chunks ?? 0) > 5],
+  ["new", "while it moves the spool", ({ replay }) => (replay?.step ?? 0) > 2],
+  ["new", "in the replay", ({ replay }) => !!replay && replay.step > replay.spool.chunks + 5],
+] as [string, string, (state: StandbyState) => boolean][])(
+  "a standby of 16 databases has the %s data if both clusters crash %s",
+  async (kept, _when, isReached) => {
+    const regions = await regionsUsing(16, [1, 2]);
+    const { primary, standby } = regions;
+    const earlier = await allContentsOf(standby);
+    await missChanges(regions, ["DEL", KEYS[0]!], ["SELECT", "15"], ["SET", "k", "new"]);
+    const expected = kept === "new" ? await allContentsOf(primary) : earlier;
+    await standby.until(() => isReached(stateOf(standby)));
+    for (const { fleet } of [primary, standby]) fleet.machines[0]!.kill();
+    standby.fleet.machines[0]!.start();
+    await standby.until(() => standby.fleet.leader !== null);
+    await standby.poll("it is up", async () => (await standby.send("PING")) === "PONG");
+    expect((await regions.promote()).timeMs).not.toBeNull();
+    expect(await allContentsOf(standby)).toEqual(expected);
+  },
+);
+
+test.each([
+  [2, 1],
+  [2, 2],
+  [16, 1],
+])("a feed reader misses no resync of %i databases into %i shards", async (count, shards) => {
+  const regions = await regionsUsing(count, [1, shards]);
+  const { standby } = regions;
+  await standby.send("CONFIG", "SET", "changefeed-retention", "10mb");
+  const changes = (...words: string[]) => standby.send("KV.CHANGES", ...words);
+  /** Returns the events after an ID as text, up to the present or an error. */
+  const readFrom = async (id: string, ...options: string[]): Promise<string> => {
+    const reply = await changes("FROM", id, ...options);
+    if (!Array.isArray(reply) || reply.length === 0) return String(reply);
+    return `${String(reply)},${await readFrom((reply.at(-1) as string[])[0]!, ...options)}`;
+  };
+  const start = ((await changes()) as string[][])[0]![0]!;
+  await missChanges(regions, ["SET", "missed", "1"]);
+  await untilResynced(regions);
+  expect(await readFrom(start, "COPY")).toContain("SET,missed,1");
+  const expected = count > 8 ? /SET,missed,1/ : /TOOOLD changes before (\S+) .* resync/;
+  expect(await readFrom(start)).toMatch(expected);
+  await regions.promote();
+  await standby.advance(10);
+  await standby.send("SWAPDB", "0", "1");
+  const events = await readFrom(start);
+  expect(events).toMatch(expected);
+  expect(await readFrom(expected.exec(events)![1] ?? start)).toMatch(/SWAPDB,0,1(?!.*TOOOLD)/);
+});
+
+test("KV.PREVIEW is rejected if its database was locked after its commands were queued", async () => {
+  const site = await ChangeFeedFixture.withRetention(1, 1, "10mb");
+  const client = site.client();
+  await site.world.settle(
+    client.callAll([
+      ["MULTI", "ATOMIC"],
+      ["GET", "k"],
+    ]),
+  );
+  await site.send("KV.IMPORT", "LOCK", "0");
+  const replies = await site.world.settle(client.callAll([["KV.PREVIEW"], ["PING"]]));
+  expect(replies.map(textOf)).toEqual([expect.stringMatching(/^LOADING an import/), "PONG"]);
 });
 
 test("a resync that lacks memory stalls, keeps the data, and resumes", async () => {

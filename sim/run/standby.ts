@@ -5,6 +5,7 @@
 import { FAILPOINTS } from "../../src/base/failpoints.ts";
 import { SimRandom } from "../../src/platform/simulated/sim-random.ts";
 import { hashText } from "../../src/platform/simulated/trace.ts";
+import { DATABASE_COUNT } from "../../src/storage/keyspace.ts";
 import { itemsOf, type ReplyValue, textOf } from "../../src/resp/reply-reader.ts";
 import {
   feedPositionOf,
@@ -43,6 +44,7 @@ const READ_EVERY_MS_MAX = 40;
 const RESYNC_CHANCE = 0.6;
 const RESYNC_AFTER_MS_MAX = 1_000;
 const PRIMARY_LOSS_CHANCE = 0.5;
+const ALL_DATABASES_CHANCE = 0.4;
 const WATCH_EVERY_MS = 5;
 /** Within this time, the standby must have the primary's data or a smaller backlog. */
 const CAUGHT_UP_MS = 60_000;
@@ -50,6 +52,8 @@ const COMPARE_EVERY_MS = 500;
 /** Above the time that a promotion may take. */
 const REPLY_TIMEOUT_MS = 40_000;
 const MARKER = "standby:marker";
+/** In the slot of the key that it is copied from. */
+const FILLER = `{${STANDBY_CONSTANTS[0]}}`;
 const SHOWN_CHARACTERS = 300;
 
 export class StandbyRun {
@@ -105,7 +109,10 @@ export class StandbyRun {
     void this.#follow(this.#newClient("standby reader", this.#fleet));
     const random = new SimRandom(this.#phase.plan.seed ^ hashText("resync"));
     if (random.chance(RESYNC_CHANCE))
-      this.#resync = this.#causeResync(random.chance(PRIMARY_LOSS_CHANCE));
+      this.#resync = this.#causeResync(
+        random.chance(PRIMARY_LOSS_CHANCE),
+        random.chance(ALL_DATABASES_CHANCE),
+      );
   }
 
   heal(): void {
@@ -162,9 +169,12 @@ export class StandbyRun {
   }
 
   /** Makes the standby miss a change. Returns whether the primary was lost during the resync. */
-  async #causeResync(losesPrimary: boolean): Promise<boolean> {
+  async #causeResync(losesPrimary: boolean, usesAllDatabases: boolean): Promise<boolean> {
     const primary = this.#newClient("retention operator", this.#phase.fleet);
     const { random } = primary;
+    // The standby then has no empty database, and must spool the snapshot.
+    for (let database = 1; usesAllDatabases && database < DATABASE_COUNT; database++)
+      await primary.sendUntilOk(["COPY", STANDBY_CONSTANTS[0]!, FILLER, "DB", `${database}`]);
     while (this.#state?.isWhole !== true) await primary.sleep(WATCH_EVERY_MS);
     await primary.sleep(random.between(0, RESYNC_AFTER_MS_MAX));
     await primary.sendUntilOk(["CONFIG", "SET", "changefeed-retention", "no"]);
@@ -206,7 +216,11 @@ export class StandbyRun {
   #misplacedKey(): string | null {
     const data = dataOf(this.#fleet, this.#fleet.world.clock.wallMs());
     if (data === null) return "the data is not readable";
-    const name = [...data.keys()].find((key) => key.includes("standby:") && !key.startsWith("0 "));
+    const name = [...data.keys()].find(
+      (key) =>
+        key.includes(":spool:") ||
+        (key.includes("standby:") && !key.startsWith("0 ") && !key.endsWith(FILLER)),
+    );
     return name === undefined ? null : `the promoted cluster has the key ${name}`;
   }
 

@@ -14,6 +14,8 @@ import { argsOf } from "../../resp/args-builder.ts";
 import { NullReplyWriter } from "../../resp/reply-writer.ts";
 import { SETTINGS_NAME } from "../../server/core/settings-format.ts";
 import { IMPORT_LOCK_PREFIX } from "../../server/core/services.ts";
+import { promote } from "../../server/features/standby/admin-operations.ts";
+import { StandbyStateStore } from "../../server/features/standby/standby-state.ts";
 import { LocalClient, OWNER } from "../../server/local-client.ts";
 import type { ProgressLine } from "../../terminal/progress-line.ts";
 import { isComplete, noticesOf, unfinishedImports } from "./restore-notices.ts";
@@ -36,6 +38,9 @@ const YIELD_MS = 20;
  * transaction query its coordinator after one second.
  */
 const SETTLE_MS_MAX = 60_000;
+const INCOMPLETE_STANDBY =
+  "The standby cluster had incomplete data at the recovery point, so keys may be missing. Try " +
+  "another recovery point.";
 
 /** The options for creating a {@link TemporaryDatabase}. */
 export interface TemporaryDatabaseOptions {
@@ -73,9 +78,9 @@ export class TemporaryDatabase {
   readonly isComplete: boolean;
   readonly #node: OpenedNode;
 
-  private constructor(restored: RestoreResult, node: OpenedNode, hasImport: boolean) {
+  private constructor(restored: RestoreResult, node: OpenedNode, isPartial: boolean) {
     this.timeMs = restored.timeMs;
-    this.isComplete = isComplete(restored) && !hasImport;
+    this.isComplete = isComplete(restored) && !isPartial;
     this.#node = node;
   }
 
@@ -117,8 +122,13 @@ export class TemporaryDatabase {
     const maxMemory = restored.engine === "disk" ? cacheBytes : 0;
     const node = await openNode(options.directory, { fsync: "no", maxMemory });
     try {
-      await untilResyncDiscarded(node);
-      return await keepAlive(use(new TemporaryDatabase(restored, node, imports.length > 0)));
+      const isWhole = await keepAlive(settleStandby(node));
+      if (!isWhole) {
+        progress.end();
+        process.stderr.write(`${INCOMPLETE_STANDBY}\n`);
+      }
+      const isPartial = imports.length > 0 || !isWhole;
+      return await keepAlive(use(new TemporaryDatabase(restored, node, isPartial)));
     } finally {
       await node.database.close();
     }
@@ -210,15 +220,25 @@ export class TemporaryDatabase {
   }
 }
 
-/** A restored standby promotes itself, and deletes the keys that it had staged for a resync. */
-async function untilResyncDiscarded({ server }: OpenedNode): Promise<void> {
-  for (let ms = 0; server.services.databaseGuard?.hasHiddenDatabases === true; ms += YIELD_MS) {
-    if (ms > SETTLE_MS_MAX) {
-      const text = "the standby cluster had no complete data at the recovery point";
+/**
+ * Waits until a restored standby has promoted itself, which discards or completes a full resync.
+ * Returns false if it has only a part of a snapshot or of a transaction.
+ */
+async function settleStandby({ server }: OpenedNode): Promise<boolean> {
+  for (let [waitedMs, serial] = [0, 0]; server.standby !== null; waitedMs += YIELD_MS) {
+    const state = new StandbyStateStore(server.systemData).state!;
+    if (state.stage === "stopped") {
+      if (state.hidden === undefined) return server.standby.readRejection === null;
+      return (await promote(server, true)).timeMs !== null;
+    }
+    if (state.serial !== serial) [waitedMs, serial] = [0, state.serial];
+    if (waitedMs > SETTLE_MS_MAX) {
+      const text = `the restored standby cluster could not be promoted (${state.problem})`;
       throw new DbError("BACKUP_FAILED", `${text}: try another recovery point`);
     }
     await pause(YIELD_MS);
   }
+  return true;
 }
 
 /** Returns a record's key without copying it. It is valid until the keyspace changes. */

@@ -1,6 +1,6 @@
 // A named consumer of the change feed. An ordinary key stores its position, and a lock selects the
 // one process that reads. The server has no special support for either.
-import { codeOf, DbError } from "../../base/errors.ts";
+import { DbError } from "../../base/errors.ts";
 import { limits } from "../../base/limits/limits.ts";
 import type { Timer } from "../../platform/clock.ts";
 import { FeedReader } from "./feed-reader.ts";
@@ -98,13 +98,14 @@ export class FeedConsumer {
    * Searches the retained changes for a position that a flush or an eviction has deleted. Returns
    * null if there is none, or if the user has deleted the key.
    */
-  async findLostPosition(signal: AbortSignal): Promise<string | null> {
+  async findLostPosition(signal: AbortSignal, from = "0"): Promise<string | null> {
     const ended = new AbortController();
     const end = (): void => ended.abort(signal.reason);
     signal.throwIfAborted();
     signal.addEventListener("abort", end);
+    let oldest: string;
     try {
-      const reader = new FeedReader(this.#link, ["PREFIX", this.#key], "0", ended.signal);
+      const reader = new FeedReader(this.#link, ["PREFIX", this.#key], from, ended.signal);
       for (let position: string | null = null; ;) {
         const events = await reader.read(false);
         if (events.length === 0) return position;
@@ -114,13 +115,14 @@ export class FeedConsumer {
         }
       }
     } catch (error) {
-      if (codeOf(error) !== "TOO_OLD") throw error;
+      if (!(error instanceof DbError) || error.code !== "TOO_OLD") throw error;
+      oldest = String(error.facts["oldest"]);
     } finally {
       signal.removeEventListener("abort", end);
       end();
     }
-    // The oldest changes were deleted during the search.
-    return this.findLostPosition(signal);
+    // The oldest changes were deleted during the search, or the feed has a gap.
+    return this.findLostPosition(signal, oldest);
   }
 
   async #tryLock(signal: AbortSignal): Promise<Lock | null> {

@@ -66,6 +66,8 @@ export class ChangeFeed {
   readonly readers: Set<ChangeReader> = new Set();
   /** The short checksum of the cluster ID that is part of every change ID. */
   readonly tag: string;
+  /** Whether the cluster may have been a standby at the time of a change. The server sets this. */
+  wasStandbyAt: (timeMs: number) => boolean = () => false;
   readonly #deps: ChangeFeedDeps;
   readonly #advances = new Map<number, ShardAdvance>();
   #lastLookup: Promise<unknown> = Promise.resolve();

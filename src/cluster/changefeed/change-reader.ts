@@ -78,6 +78,8 @@ export class ChangeReader {
    */
   #lastId: string | null = null;
   #isInTransaction = false;
+  /** The ID of a swap that this reader cannot pass. */
+  #gapId: string | null = null;
   #lastEventMs: number;
   #isReading = false;
   #isClosed = false;
@@ -150,6 +152,8 @@ export class ChangeReader {
     const endMs = environment.clock.monotonicMs() + waitMs;
     let present: FeedPosition | null = null;
     while (!this.#isClosed) {
+      if (this.#gapId !== null)
+        throw tooOldError(this.#gapId, "; a standby's resync or a swap has replaced this database");
       if (!changeFeed.isOn) await changeFeed.requireReady();
       if (this.#start !== null) await this.#begin(this.#start);
       else if (this.#merged!.isTooOld) await this.#onTooOld();
@@ -158,6 +162,7 @@ export class ChangeReader {
       const merged = this.#merged!;
       const hadKeys = this.#keys !== null;
       this.#collectEvents(merged, countMax);
+      if (this.#gapId !== null && this.#readyCount === 0) continue;
       const nowMs = environment.clock.monotonicMs();
       if (this.#readyCount === 0 && nowMs >= this.#lastEventMs + limits.feedIdleRefreshMs)
         this.#onIdle();
@@ -218,8 +223,7 @@ export class ChangeReader {
     if (this.#wantsSnapshot) return this.#begin((this.#start = "now"));
     const oldest = changeFeed.idAt(await changeFeed.oldest());
     const why = this.#start === "foreign" ? "; that ID belongs to another cluster" : "";
-    const text = `TOOOLD changes before ${oldest} are no longer retained${why}`;
-    throw new DbError("TOO_OLD", text, { oldest });
+    throw tooOldError(oldest, why);
   }
 
   #reset(): void {
@@ -277,12 +281,20 @@ export class ChangeReader {
     if (this.#cursor === null) this.#emitControl("copied");
   }
 
-  /** Returns false if the change restarts the initial snapshot. */
+  /** Returns false if the change restarts the initial snapshot, or is a gap. */
   #onChange(picked: SelectedChange | null, more: boolean): boolean {
     const change = picked && this.#wantedOf(picked);
-    if (change?.event === "swapdb" && this.#wantsSnapshot && this.#filter.database !== null) {
-      this.#reset();
-      return false;
+    if (change?.event === "swapdb" && this.#filter.database !== null) {
+      if (this.#wantsSnapshot) {
+        this.#reset();
+        return false;
+      }
+      // A resync swaps in keys that this reader has not seen, although no client asked for a swap.
+      const [{ changeFeed }, { position }] = [this.#deps, this.#merged!];
+      if (changeFeed.wasStandbyAt(position.timeMs)) {
+        this.#gapId = changeFeed.idAt(position);
+        return false;
+      }
     }
     if (change !== null) this.#emit(change, this.#cursor, more);
     else if (this.#isInTransaction && !more)
@@ -365,6 +377,11 @@ export class ChangeReader {
     this.#lastId = id;
     this.#isInTransaction = more;
   }
+}
+
+function tooOldError(oldest: string, why: string): DbError {
+  const text = `TOOOLD changes before ${oldest} are no longer retained${why}`;
+  return new DbError("TOO_OLD", text, { oldest });
 }
 
 function withShortPrefix(filter: ChangeFilter): ChangeFilter {

@@ -191,6 +191,7 @@ function failWaiting(
 ): FinalDispatch {
   noteNodeRejection(session, entry, args);
   if (entry.name === "exec" || isOnceExec(entry, args)) endTransaction(session);
+  else if (entry.name === "kv.preview") session.state.transaction = null;
   return reject(session, entry, args, error, false);
 }
 
@@ -206,6 +207,7 @@ function reject(
   else {
     // With a token, the error keeps its code, by which the library decides whether to retry.
     if (mayAbort && isOnceExec(entry, args)) endTransaction(session);
+    else if (mayAbort && entry.name === "kv.preview") session.state.transaction = null;
     session.reject(error);
   }
   return Dispatch.done;
@@ -214,6 +216,11 @@ function reject(
 /** Whether the command is `KV.ONCE token EXEC`, which ends a transaction as EXEC does. */
 export function isOnceExec({ isOnce }: CommandEntry, args: Args): boolean {
   return isOnce && args.count > ONCE_ARGUMENTS && args.is(ONCE_ARGUMENTS, "EXEC");
+}
+
+/** Whether the command runs the queued commands of a transaction, without a token. */
+export function runsQueued({ name }: CommandEntry): boolean {
+  return name === "exec" || name === "kv.preview";
 }
 
 function endTransaction(session: Session): void {

@@ -2,7 +2,7 @@
 // has locked (see docs/internals/import.md), and those in which a standby stages a full resync.
 import { DATABASE_COUNT } from "../../../storage/keyspace.ts";
 import { Args } from "../../../resp/args.ts";
-import { isOnceExec } from "../../core/admission.ts";
+import { isOnceExec, runsQueued } from "../../core/admission.ts";
 import { type CommandEntry, ONCE_ARGUMENTS } from "../../core/command-entry.ts";
 import type { FeaturePart } from "../../core/feature.ts";
 import type { RespServer } from "../../core/resp-server.ts";
@@ -45,10 +45,6 @@ export class DatabaseGuard implements FeaturePart, DatabaseGuardService {
     this.#server = server;
   }
 
-  get hasHiddenDatabases(): boolean {
-    return this.#hidden.length > 0;
-  }
-
   grant(session: Session, access: ImportAccess): void {
     this.#access.set(session, access);
   }
@@ -74,7 +70,7 @@ export class DatabaseGuard implements FeaturePart, DatabaseGuardService {
 
   admit(session: Session, entry: CommandEntry, args: Args): true | string {
     const { transaction, database } = session.state;
-    if (transaction !== null && (entry.name === "exec" || isOnceExec(entry, args)))
+    if (transaction !== null && (runsQueued(entry) || isOnceExec(entry, args)))
       return this.#rejectionOfQueued(session, transaction) ?? true;
     const rejection = this.#rejectionOfEntry(session, database, entry, args);
     // A queued SELECT takes effect on EXEC, which is checked too.
@@ -139,7 +135,7 @@ export class DatabaseGuard implements FeaturePart, DatabaseGuardService {
 
   #update(): void {
     const { parts, services, sessions } = this.#server;
-    this.isActive = this.hasHiddenDatabases || this.#locks.some((lock) => lock !== undefined);
+    this.isActive = this.#hidden.length > 0 || this.#locks.some((lock) => lock !== undefined);
     parts.setEnabled(this, this.isActive);
     // A blocked client would otherwise receive or consume what replication writes.
     for (const session of sessions.values()) {

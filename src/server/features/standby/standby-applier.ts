@@ -14,7 +14,7 @@ import { Evaluator } from "../../../replica/cross-shard/evaluator.ts";
 import { errorOf, type Failure, type Outcome } from "../../../replica/outcome.ts";
 import type { Args } from "../../../resp/args.ts";
 import { argsOf } from "../../../resp/args-builder.ts";
-import { itemsOf, ReplyReader, textOf } from "../../../resp/reply-reader.ts";
+import { itemsOf, ReplyReader, type ReplyValue, textOf } from "../../../resp/reply-reader.ts";
 import { RawReplyTarget } from "../../core/backend.ts";
 import {
   CANNOT_FOLLOW,
@@ -27,6 +27,7 @@ import {
 
 const OK = Buffer.from("+OK\r\n");
 const DBSIZE = dataCommands.find(({ name }) => name === "dbsize")!;
+const GET = dataCommands.find(({ name }) => name === "get")!;
 
 interface ApplyOptions {
   /** Whether clients can read. If they cannot, the shards need not advance together. */
@@ -37,7 +38,7 @@ interface ApplyOptions {
   readonly rejectReads: () => Promise<void>;
 }
 
-type ApplierNode = Pick<KvorumNode, "replicas" | "router" | "transactions">;
+type ApplierNode = Pick<KvorumNode, "changeFeed" | "replicas" | "router" | "transactions">;
 
 export class StandbyApplier extends RawReplyTarget {
   readonly isUnordered = true;
@@ -50,6 +51,11 @@ export class StandbyApplier extends RawReplyTarget {
   constructor(node: ApplierNode, sessionId: number) {
     super(2, sessionId);
     this.#node = node;
+  }
+
+  /** A time that no applied change exceeds, on the clock of this cluster's feed IDs. */
+  get latestMs(): number {
+    return this.#node.changeFeed.latestMs;
   }
 
   /**
@@ -72,11 +78,19 @@ export class StandbyApplier extends RawReplyTarget {
 
   /** Whether a database has no keys, not even expired ones, in any shard. */
   async isEmpty(database: number): Promise<boolean> {
-    const outcome = await this.#submit(DBSIZE, database, argsOf(["DBSIZE"]));
+    return textOf(await this.#call(DBSIZE, database, argsOf(["DBSIZE"]))) === "0";
+  }
+
+  /** Returns a string, even from a hidden database, or null if it is missing. */
+  async get(database: number, key: Uint8Array): Promise<Uint8Array | null> {
+    const reply = await this.#call(GET, database, argsOf(["GET", key]));
+    return reply.kind === "bulk" ? reply.bytes : null;
+  }
+
+  async #call(command: DataCommand, database: number, args: Args): Promise<ReplyValue> {
+    const outcome = await this.#submit(command, database, args);
     if (outcome.outcome !== "done") throw errorOf(outcome);
-    const reply = Buffer.from(outcome.reply).toString().trimEnd();
-    if (!reply.startsWith(":")) throw new DbError("REFUSED", reply.slice(1));
-    return reply === ":0";
+    return replyOf(outcome.reply);
   }
 
   async #run(group: readonly StoredChange[], options: ApplyOptions): Promise<void> {
@@ -92,11 +106,8 @@ export class StandbyApplier extends RawReplyTarget {
       for (const half of halves) await this.apply(half, options);
       return;
     }
-    const reader = new ReplyReader();
-    reader.push(Buffer.from(outcome.reply));
-    const reply = reader.next()!;
-    // This error is not from a change. Either slots have migrated, or a value on disk is corrupt.
-    if (reply.kind === "error") throw new DbError("REFUSED", reply.text);
+    // An error reply is not from a change. Slots have migrated, or a value on disk is corrupt.
+    const reply = replyOf(outcome.reply);
     if (reply.kind !== "array") return;
     const [number, error] = itemsOf(reply).map(textOf);
     const index = group.findIndex((change) => change.number === Number(number));
@@ -149,7 +160,14 @@ export class StandbyApplier extends RawReplyTarget {
     return new Promise((resolve) => {
       const sequence = this.#nextSequence++;
       this.#open.set(sequence, resolve);
-      this.#node.router.submit(command, command !== DBSIZE, database, args, this, sequence);
+      this.#node.router.submit(
+        command,
+        command === replicateCommand,
+        database,
+        args,
+        this,
+        sequence,
+      );
     });
   }
 
@@ -170,4 +188,13 @@ export class StandbyApplier extends RawReplyTarget {
     this.#open.get(sequence)?.(outcome);
     this.#open.delete(sequence);
   }
+}
+
+/** @throws DbError `REFUSED` for an error reply. */
+function replyOf(bytes: Uint8Array): ReplyValue {
+  const reader = new ReplyReader();
+  reader.push(Buffer.from(bytes));
+  const reply = reader.next()!;
+  if (reply.kind === "error") throw new DbError("REFUSED", reply.text);
+  return reply;
 }

@@ -1,6 +1,7 @@
 // The role of one node in a standby cluster. It rejects writes, reports the replication state, and
 // runs the reader of the primary's change feed while it leads the system shard.
 import type { ClusterNode } from "../../../cluster/cluster-node.ts";
+import { runsQueued } from "../../core/admission.ts";
 import type { CommandEntry } from "../../core/command-entry.ts";
 import type { FeaturePart } from "../../core/feature.ts";
 import type { RespServer } from "../../core/resp-server.ts";
@@ -48,6 +49,8 @@ export class StandbyNode implements FeaturePart, StandbyService {
     const server = this.#server;
     const sessionId = server.environment.identities.allocate("following");
     this.#applier = new StandbyApplier(node, sessionId);
+    node.changeFeed.wasStandbyAt = (timeMs) =>
+      this.isStandby || timeMs <= (this.standbyState?.promotedMs ?? 0);
   }
 
   rejectionOf({ state }: Session, entry: CommandEntry): string | null {
@@ -55,7 +58,7 @@ export class StandbyNode implements FeaturePart, StandbyService {
     // `KV.ONCE token EXEC` is rejected later, by the code that ends the transaction.
     if (entry.isOnce && transaction !== null) return null;
     // Commands may have been queued before the cluster became a standby.
-    const entries = entry.name === "exec" && transaction !== null ? transaction.entries : [entry];
+    const entries = runsQueued(entry) && transaction !== null ? transaction.entries : [entry];
     // Scripts are admitted, and get the error only when they write.
     if (entries.some(({ isWrite, data }) => isWrite && data !== null)) return this.writeRejection;
     if (this.readRejection === null) return null;

@@ -24,6 +24,7 @@ import {
 import { BatchBuilder, type StagedValue, type ValueToStage } from "./batch-builder.ts";
 import { DATABASES_DESCENDING, discardingBatch, stagedBatch, switchingBatch } from "./resync.ts";
 import { ResyncBackoff } from "./resync-backoff.ts";
+import { deletingBatch, emptySpool, replayStep, spooledBatch } from "./spool.ts";
 import type { StandbyApplier } from "./standby-applier.ts";
 import { byteArgsOf, PrimaryLink } from "./primary-link.ts";
 
@@ -143,11 +144,16 @@ export class StandbyReader {
     if (batch.length > 0) this.#requireLogSpace(store);
     await this.#apply(store, batch);
     await this.#deleteStaged(store);
+    await this.#replay(store);
     const isRestored = state.followerId !== this.#server.node.identity.clusterId;
     if (state.stage === "promoting" || (isRestored && state.isWhole)) {
-      if (state.resync !== undefined)
-        await this.#commit(store, discardingBatch(state.hidden ?? []), { resync: undefined });
-      const promoted = { stage: "promoted", problem: null, hidden: undefined } as const;
+      if (state.resync !== undefined) {
+        const { spool } = store.state!.resync!;
+        const discarding = spool ? deletingBatch(spool) : discardingBatch(state.hidden ?? []);
+        await this.#commit(store, discarding, { resync: undefined });
+      }
+      const promotedMs = this.#applier.latestMs;
+      const promoted = { stage: "promoted", problem: null, hidden: undefined, promotedMs } as const;
       await store.put({ ...store.state!, ...promoted }, { batch: NO_BATCH, source: null });
     } else if (isRestored) {
       throw new DbError(
@@ -245,6 +251,9 @@ export class StandbyReader {
       if (!next.isWhole && (before.isWhole || before.id === null)) await this.#beginLoading(store);
       const isLoading = !next.isWhole || before.isLoading;
       await this.#commit(store, batch, { ...next, isLoading, staged, problem });
+    } else if (before.resync.spool !== undefined) {
+      const resync = { ...before.resync, position: next };
+      await this.#commitOrSpool(store, batch, { resync, staged, problem });
     } else {
       const redirected = await stagedBatch(batch, {
         databaseFor: (source) => this.#databaseFor(store, source),
@@ -260,25 +269,28 @@ export class StandbyReader {
   /** Returns the database for the keys of one of the primary's. A resync hides an empty one. */
   async #databaseFor(store: StandbyStateStore, source: number): Promise<number> {
     const { resync, hidden = [] } = store.state!;
-    if (resync === undefined) return source;
+    if (resync === undefined || resync.spool !== undefined) return source;
     const { position, sources } = resync;
     if (sources.includes(source)) return hidden[sources.indexOf(source)]!;
-    const database = hidden[sources.length] ?? (await this.#spareDatabase(hidden));
+    const database = hidden[sources.length] ?? (await this.#spareDatabase(store));
     await store.put({ ...store.state!, hidden: [...new Set([...hidden, database])] });
     await this.#announce();
     await store.put({ ...store.state!, resync: { position, sources: [...sources, source] } });
     return database;
   }
 
-  async #spareDatabase(hidden: readonly number[]): Promise<number> {
+  /** @throws DbError {@link SUPERSEDED} if none is left. The resync then restarts with a spool. */
+  async #spareDatabase(store: StandbyStateStore): Promise<number> {
+    const { hidden = [], followerId } = store.state!;
     for (const database of DATABASES_DESCENDING) {
       if (!hidden.includes(database) && (await this.#applier.isEmpty(database))) return database;
     }
-    throw new DbError(
-      "REFUSED",
-      "a full resync needs an empty database on the standby for each one that the primary " +
-        `uses, and none is left. ${KEEPS_DATA}. To continue, ${START_OVER}`,
-    );
+    const database = hidden[0] ?? DATABASES_DESCENDING[0]!;
+    const spool = emptySpool(database, `kvorum-standby:spool:${followerId}:`);
+    const resync = { position: INITIAL_POSITION, sources: [], spool };
+    const update = { resync, staged: [], hidden: [...new Set([...hidden, database])] };
+    await this.#commit(store, discardingBatch(hidden), update);
+    throw new DbError(SUPERSEDED, "the full resync starts again with a spool");
   }
 
   /** A standby stalls instead of evicting, because evicted keys would be missing permanently. */
@@ -333,7 +345,7 @@ export class StandbyReader {
       // RENAME on the primary, it exists twice until its transfer ends.
       if (bytes > limits.valueBytesMax) await this.#untilWritable(store);
       bytes += batch.buffer.length;
-      await this.#commit(store, batch, { staged, problem: this.#problem });
+      await this.#commitOrSpool(store, batch, { staged, problem: this.#problem });
       failpoints.reached?.("standby.part.applied");
     }
     failpoints.reached?.("standby.value.staged");
@@ -356,7 +368,44 @@ export class StandbyReader {
     for (const { database, name } of store.state!.staged ?? []) {
       batch.add(database, Buffer.from(name), byteArgsOf("DEL", name), false);
     }
-    if (batch.count > 0) await this.#commit(store, batch, { staged: [] });
+    if (batch.count > 0) await this.#commitOrSpool(store, batch, { staged: [] });
+  }
+
+  /** Like `#commit`, but adds the changes to the spool if the resync has one. */
+  async #commitOrSpool(
+    store: StandbyStateStore,
+    changes: BatchWriter,
+    update: Partial<StandbyState>,
+  ): Promise<void> {
+    const resync = update.resync ?? store.state!.resync;
+    if (resync?.spool === undefined) return this.#commit(store, changes, update);
+    const { batch, spool } = spooledBatch(changes, resync.spool);
+    if (resync.spool.chunks === 0 && spool.chunks > 0) await this.#announce();
+    await this.#commit(store, batch, { ...update, resync: { ...resync, spool } });
+  }
+
+  /** Completes the replay of a spool, if one has begun. That does not need the primary. */
+  async #replay(store: StandbyStateStore): Promise<void> {
+    const { clock } = this.#server;
+    const readChunk = async (database: number, key: Uint8Array): Promise<Uint8Array> => {
+      const chunk = await this.#applier.get(database, key);
+      if (chunk !== null) return chunk;
+      if (!store.state!.isForced)
+        throw new DbError(
+          CANNOT_FOLLOW,
+          `a part of the new copy was lost. To continue, ${START_OVER}`,
+        );
+      await store.put({ ...store.state!, isWhole: false });
+      return NO_BATCH;
+    };
+    for (let renewedMs = clock.monotonicMs(); store.state!.replay !== undefined;) {
+      const { batch, replay } = await replayStep(store.state!.replay, readChunk);
+      await this.#commit(store, batch, { replay, problem: null });
+      if (clock.monotonicMs() < renewedMs + limits.standbyHeartbeatMs) continue;
+      // This renews the primary's hold on the later changes. The next read reports any failure.
+      void Promise.allSettled([this.#link?.check(null)]);
+      renewedMs = clock.monotonicMs();
+    }
   }
 
   /** Stores a batch together with an update of the state, and applies it. */
@@ -428,10 +477,15 @@ export class StandbyReader {
   async #endLoading(store: StandbyStateStore): Promise<void> {
     const { resync, hidden = [] } = store.state!;
     if (resync !== undefined) {
-      const { position, sources } = resync;
+      const { position, sources, spool } = resync;
       if (!position.isWhole) return;
       const update = { ...position, join: position.join, resync: undefined };
-      await this.#commit(store, switchingBatch(hidden, sources), update);
+      if (spool === undefined) await this.#commit(store, switchingBatch(hidden, sources), update);
+      else {
+        await this.#beginLoading(store);
+        await this.#commit(store, new BatchWriter(), { ...update, replay: { spool, step: 0 } });
+        await this.#replay(store);
+      }
     }
     const state = store.state!;
     if (state.isWhole && (state.isLoading || hidden.length > 0))

@@ -89,19 +89,42 @@ export interface StandbyPosition {
   readonly join?: JoinState | undefined;
 }
 
+/** The batches of a snapshot, stored as strings that are called chunks. */
+export interface Spool {
+  /** The hidden database that has the chunks, possibly beside keys of the earlier data. */
+  readonly database: number;
+  /** A chunk's key is this prefix and its number, starting at 0. */
+  readonly prefix: string;
+  readonly chunks: number;
+  /**
+   * A change in a chunk has an index in this list instead of a database. The changes before
+   * `firstChunk` were flushed.
+   */
+  readonly lanes: readonly { readonly database: number; readonly firstChunk: number }[];
+}
+
+/** A complete spool that is replacing the earlier data. */
+export interface Replay {
+  readonly spool: Spool;
+  /** The step that follows the stored batch. */
+  readonly step: number;
+}
+
 /** A snapshot that is being staged, while the data stays at the earlier position. */
 export interface Resync {
   /** The position that the staged keys have once the stored batch is applied. */
   readonly position: StandbyPosition;
   /** The primary's databases, each at the index of the hidden database that stages it. */
   readonly sources: readonly number[];
+  /** Present if there were too few empty databases. `sources` is then empty. */
+  readonly spool?: Spool;
 }
 
 /** The standby state. It is updated by compare-and-set, so only one of two readers can continue. */
 export interface StandbyState extends StandbyPosition {
   /**
-   * `stopped` means that a change has failed on the standby. After `promoted`, only `changes` is
-   * still relevant.
+   * `stopped` means that a change has failed on the standby. After `promoted`, only `changes`
+   * and `promotedMs` are still relevant.
    */
   readonly stage: "following" | "stopped" | "promoting" | "promoted";
   /** The primary's addresses for display, and its cluster ID. */
@@ -137,6 +160,10 @@ export interface StandbyState extends StandbyPosition {
   readonly staged?: readonly StagedKey[];
   /** Present during a full resync. The stored batch then changes only hidden databases. */
   readonly resync?: Resync | undefined;
+  /** Present at the end of a spooled resync. The data has its position only after the replay. */
+  readonly replay?: Replay | undefined;
+  /** When the cluster was promoted, on the clock of its own feed IDs. Absent before 0.7.0. */
+  readonly promotedMs?: number;
   /** The databases that clients cannot read, until the batch that ends a resync is applied. */
   readonly hidden?: readonly number[] | undefined;
 }
