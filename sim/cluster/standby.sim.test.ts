@@ -371,7 +371,7 @@ test.each([
   expect(await readFrom(expected.exec(events)![1] ?? start)).toMatch(/SWAPDB,0,1(?!.*TOOOLD)/);
 });
 
-test("KV.PREVIEW is rejected if its database was locked after its commands were queued", async () => {
+test("KV.PREVIEW is rejected if its database was locked during the transaction", async () => {
   const site = await ChangeFeedFixture.withRetention(1, 1, "10mb");
   const client = site.client();
   await site.world.settle(

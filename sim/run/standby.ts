@@ -173,7 +173,7 @@ export class StandbyRun {
     const primary = this.#newClient("retention operator", this.#phase.fleet);
     const { random } = primary;
     // The standby then has no empty database, and must spool the snapshot.
-    for (let database = 1; usesAllDatabases && database < DATABASE_COUNT; database++)
+    for (let database = 1; database < (usesAllDatabases ? DATABASE_COUNT : 1); database++)
       await primary.sendUntilOk(["COPY", STANDBY_CONSTANTS[0]!, FILLER, "DB", `${database}`]);
     while (this.#state?.isWhole !== true) await primary.sleep(WATCH_EVERY_MS);
     await primary.sleep(random.between(0, RESYNC_AFTER_MS_MAX));

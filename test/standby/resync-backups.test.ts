@@ -64,12 +64,10 @@ test.each([1, 16])(
 
     await runCommands(onStandby, `KV.FOLLOW START 127.0.0.1:${relay.port}`);
     await expect.poll(() => hasCopied(0), SOON).toBe(true);
-    if (count === 1) {
-      expect(await run(lab, ...exporting)).toEqual({
-        code: EXIT_INCOMPLETE,
-        output: expect.stringContaining("had incomplete data"),
-      });
-    }
+    expect(await run(lab, ...exporting)).toEqual({
+      code: EXIT_INCOMPLETE,
+      output: expect.stringContaining("had incomplete data"),
+    });
     relay.cutsEnd = false;
     const size = async (): Promise<string> => (await onStandby.call("DBSIZE")).text;
     await expect.poll(size, SOON).toBe(`${KEYS.length}`);

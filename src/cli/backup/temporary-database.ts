@@ -12,10 +12,9 @@ import { keepAlive } from "../../platform/system/process-hold.ts";
 import type { ShardState } from "../../replica/apply/applier.ts";
 import { argsOf } from "../../resp/args-builder.ts";
 import { NullReplyWriter } from "../../resp/reply-writer.ts";
+import { textOf } from "../../resp/reply-reader.ts";
 import { SETTINGS_NAME } from "../../server/core/settings-format.ts";
 import { IMPORT_LOCK_PREFIX } from "../../server/core/services.ts";
-import { promote } from "../../server/features/standby/admin-operations.ts";
-import { StandbyStateStore } from "../../server/features/standby/standby-state.ts";
 import { LocalClient, OWNER } from "../../server/local-client.ts";
 import type { ProgressLine } from "../../terminal/progress-line.ts";
 import { isComplete, noticesOf, unfinishedImports } from "./restore-notices.ts";
@@ -225,20 +224,28 @@ export class TemporaryDatabase {
  * Returns false if it has only a part of a snapshot or of a transaction.
  */
 async function settleStandby({ server }: OpenedNode): Promise<boolean> {
-  for (let [waitedMs, serial] = [0, 0]; server.standby !== null; waitedMs += YIELD_MS) {
-    const state = new StandbyStateStore(server.systemData).state!;
-    if (state.stage === "stopped") {
-      if (state.hidden === undefined) return server.standby.readRejection === null;
-      return (await promote(server, true)).timeMs !== null;
+  for (let waitedMs = 0; server.standby !== null; waitedMs += YIELD_MS) {
+    const { state, problem } = server.standby.report();
+    if (state === "stopped") {
+      const isWhole = server.standby.readRejection === null;
+      if (server.services.databaseGuard?.hasHiddenDatabases !== true) return isWhole;
+      const client = new LocalClient(server, { remote: "backup", user: OWNER });
+      const [reply] = await client.callAll([["KV.FOLLOW", "PROMOTE", "FORCE"]]);
+      client.close();
+      if (reply!.kind === "error") throw unpromotedError(textOf(reply));
+      return isWhole;
     }
-    if (state.serial !== serial) [waitedMs, serial] = [0, state.serial];
-    if (waitedMs > SETTLE_MS_MAX) {
-      const text = `the restored standby cluster could not be promoted (${state.problem})`;
-      throw new DbError("BACKUP_FAILED", `${text}: try another recovery point`);
-    }
+    // The end of a resync takes time in proportion to the data.
+    if (state === "copying" && problem === null) waitedMs = 0;
+    if (waitedMs > SETTLE_MS_MAX) throw unpromotedError(problem ?? "it timed out");
     await pause(YIELD_MS);
   }
   return true;
+}
+
+function unpromotedError(why: string): DbError {
+  const text = `the restored standby cluster could not be promoted (${why})`;
+  return new DbError("BACKUP_FAILED", `${text}: try another recovery point`);
 }
 
 /** Returns a record's key without copying it. It is valid until the keyspace changes. */

@@ -105,6 +105,8 @@ export const IMPORT_LOCK_PREFIX = "import:";
 export interface DatabaseGuardService extends Pick<ScriptServices, "rejectionOfCall"> {
   /** Whether any database is guarded. All commands must then use a session. */
   readonly isActive: boolean;
+  /** Whether a standby has staged the keys of a resync in some databases. */
+  readonly hasHiddenDatabases: boolean;
 }
 
 /** What other features need from the change feed. */

@@ -45,6 +45,10 @@ export class DatabaseGuard implements FeaturePart, DatabaseGuardService {
     this.#server = server;
   }
 
+  get hasHiddenDatabases(): boolean {
+    return this.#hidden.length > 0;
+  }
+
   grant(session: Session, access: ImportAccess): void {
     this.#access.set(session, access);
   }
@@ -135,7 +139,7 @@ export class DatabaseGuard implements FeaturePart, DatabaseGuardService {
 
   #update(): void {
     const { parts, services, sessions } = this.#server;
-    this.isActive = this.#hidden.length > 0 || this.#locks.some((lock) => lock !== undefined);
+    this.isActive = this.hasHiddenDatabases || this.#locks.some((lock) => lock !== undefined);
     parts.setEnabled(this, this.isActive);
     // A blocked client would otherwise receive or consume what replication writes.
     for (const session of sessions.values()) {

@@ -252,8 +252,8 @@ export class StandbyReader {
       const isLoading = !next.isWhole || before.isLoading;
       await this.#commit(store, batch, { ...next, isLoading, staged, problem });
     } else if (before.resync.spool !== undefined) {
-      const resync = { ...before.resync, position: next };
-      await this.#commitOrSpool(store, batch, { resync, staged, problem });
+      const update = { resync: { ...before.resync, position: next }, staged, problem };
+      await this.#commitOrSpool(store, batch, update);
     } else {
       const redirected = await stagedBatch(batch, {
         databaseFor: (source) => this.#databaseFor(store, source),
