@@ -237,7 +237,9 @@ class NodeStartup implements PeerHandler {
     this.#expected?.onListening();
     failpoints.reached?.("start.listening");
     this.#address = { ...this.#address, peerPort: this.#address.peerPort || port };
-    const node = await this.#unlessExpected(await this.#loadNode());
+    const node = await this.#unlessExpected(await this.#openNode());
+    failpoints.reached?.("start.nodeOpened");
+    await this.#loadMemberList(node);
     const { addresses } = node.memberDirectory;
     await this.#requireNoDuplicate(node, addresses);
     this.transport.becomeMember(node.identity.clusterId, node.identity.nodeId);
@@ -290,13 +292,18 @@ class NodeStartup implements PeerHandler {
     const { lastIndex, isSoleVoter } = node.system.replica;
     if (this.#expected === null || this.#joinState !== null || lastIndex > 0 || !isSoleVoter)
       return node;
+    // The level of the new cluster would keep out the members of the previous release.
+    this.transport.forgetRequiredVersion();
     const seeker = await this.#expected.wait();
-    if (seeker === null || seeker.clusterId === node.identity.clusterId) return node;
+    if (seeker === null || seeker.clusterId === node.identity.clusterId) {
+      if (node.level.isKnown) this.transport.requireVersion(node.level.current);
+      return node;
+    }
     this.#identity = null;
     await node.close();
     await this.#expected.record(seeker, node.identity, true);
     await this.#moveRemovedDataAside();
-    return this.#loadNode();
+    return this.#openNode();
   }
 
   /**
@@ -308,16 +315,13 @@ class NodeStartup implements PeerHandler {
     return this.#membership!.joinRejection() === null && mayBeAccidental(this.#node);
   }
 
-  /** Opens the node with the member list of its previous run and that of its join reply. */
-  async #loadNode(): Promise<KvorumNode> {
-    const node = await this.#openNode();
-    failpoints.reached?.("start.nodeOpened");
+  /** Loads the member list of the node's previous run, and adds that of its join reply. */
+  async #loadMemberList(node: KvorumNode): Promise<void> {
     const list = node.memberDirectory.addresses;
     await list.load();
     for (const { nodeId, address } of this.#joinReply?.members ?? []) {
       if (address !== undefined) list.overrideAddress({ ...address, id: nodeId, token: "" });
     }
-    return node;
   }
 
   async #moveRemovedDataAside(): Promise<boolean> {

@@ -1,8 +1,10 @@
 // Tests a node without data at the address of a member: it joins, waits or stops, but never serves
 // a second cluster while the other members reach it.
 import { afterEach, describe, expect, test, vi } from "vitest";
+import { BASE_LEVEL, LATEST_LEVEL } from "../../base/features.ts";
 import { bulk } from "../../resp/testing/encoding.ts";
 import { PeerTransport } from "../../transport/peer-transport.ts";
+import { FeatureLevel } from "../feature-level.ts";
 import { type BootOptions, SimCluster } from "../testing/sim-cluster.ts";
 import { DISCOVERY_MS } from "./discovery-times.ts";
 
@@ -60,6 +62,22 @@ function pollLikePreviousRelease(): void {
   });
 }
 
+/** Like {@link emptied}, but the members do not support the level of a new cluster. */
+async function emptiedBesidePreviousRelease(): Promise<SimCluster> {
+  pollLikePreviousRelease();
+  const { observe } = Object.getOwnPropertyDescriptors(FeatureLevel.prototype);
+  const lowered = vi.spyOn(FeatureLevel.prototype, "observe").mockImplementation(function (level) {
+    observe.value!.call(this, Math.min(level, BASE_LEVEL));
+  });
+  const cluster = await emptied();
+  lowered.mockRestore();
+  const { requireVersion } = Object.getOwnPropertyDescriptors(PeerTransport.prototype);
+  vi.spyOn(PeerTransport.prototype, "requireVersion").mockImplementation(function (version) {
+    requireVersion.value!.call(this, version > BASE_LEVEL ? LATEST_LEVEL + 1 : version);
+  });
+  return cluster;
+}
+
 describe("an emptied member that the others reach", () => {
   test.each([
     { name: "without --join", options: LISTENS },
@@ -70,9 +88,8 @@ describe("an emptied member that the others reach", () => {
     expect(await readAsVoter(cluster)).toBe(bulk("1"));
   });
 
-  test("joins members that do not tell their address", async () => {
-    pollLikePreviousRelease();
-    const cluster = await emptied();
+  test("joins members of the previous release, which do not tell their address", async () => {
+    const cluster = await emptiedBesidePreviousRelease();
     await start(cluster);
     expect(await readAsVoter(cluster)).toBe(bulk("1"));
   });
@@ -142,6 +159,7 @@ describe("a node at a reused address keeps serving", () => {
     await startCutOff(cluster);
     cluster.boot(4, { join: [1] });
     await cluster.until("it has a second voter", () => cluster.voters(1).length === 2);
+    expect(cluster.machine(4).node!.transport.levelAt(1)).toBe(LATEST_LEVEL);
     expect(await writeLater(cluster)).toBe(OK);
   });
 });
