@@ -1,6 +1,6 @@
 // `kvorum server`: runs a node, with settings from flags, the environment and a configuration file.
 import cluster from "node:cluster";
-import { writeFileSync } from "node:fs";
+import { rmSync, writeFileSync } from "node:fs";
 import type { Command } from "commander";
 import { removePidFileAtExit, startInBackground } from "../daemon/background.ts";
 import { runServer } from "../daemon/run-server.ts";
@@ -109,6 +109,7 @@ export async function serve(
   if (process.env[BACKGROUND_VARIABLE] !== undefined) {
     const { config, sources } = await requestWorkerConfig();
     removePidFileAtExit(config.redis!.background!);
+    removeTemporaryDataAtExit(config);
     return run(workerConfigs(config), sources);
   }
   // Setting the title overwrites the arguments in the process list.
@@ -126,8 +127,14 @@ export async function serve(
   const usable = await withUsableBind(config);
   const configs = workerConfigs(usable);
   await prepareDataDirectory(usable, report);
-  if (!redis?.background) return run(configs, sources);
-  process.exit(await startInBackground({ config: usable, sources }, redis.background, report));
+  if (redis?.background)
+    process.exit(await startInBackground({ config: usable, sources }, redis.background, report));
+  removeTemporaryDataAtExit(usable);
+  return run(configs, sources);
+}
+
+function removeTemporaryDataAtExit({ data, redis }: ServerConfig): void {
+  if (redis?.isTemporary) process.on("exit", () => rmSync(data, { recursive: true, force: true }));
 }
 
 async function run(configs: ServerConfig[], sources: ReadonlyMap<string, string>): Promise<void> {

@@ -31,7 +31,7 @@ export function startInBackground(
   const { data } = start.config;
   mkdirSync(data, { recursive: true, mode: 0o700 });
   const path = logFile ?? join(data, DEFAULT_LOG_FILE);
-  const log = openSync(path, "a", 0o600);
+  const log = openSync(path, "a+", 0o600);
   const { size } = fstatSync(log);
   // The server does not inherit the arguments, which may contain a password.
   const child = spawn(process.execPath, [...process.execArgv, process.argv[1]!, "server"], {
@@ -56,7 +56,8 @@ export function startInBackground(
     });
     child.on("exit", (code) => {
       clearTimeout(timer);
-      text(createReadStream(path, { start: size })).then((written) => {
+      // A server with a temporary directory has deleted the file.
+      text(createReadStream(path, { fd: log, start: size })).then((written) => {
         process.stderr.write(written);
         return resolve(code || 1);
       }, reject);

@@ -229,6 +229,25 @@ test.skipIf(process.platform !== "linux")("`kvorum redis-server` stands in for R
   await node.kill();
 });
 
+test.skipIf(process.platform === "win32")(
+  "`redis-server` without persistence starts empty beside another, and leaves no files",
+  async () => {
+    const directory = lab.freshDirectory("launcher");
+    const script =
+      'cd "$TMPDIR" && exec "$0" "$1" redis-server --save "" --appendonly no --port $2';
+    const nodes: Program[] = [];
+    for (const port of await freeServerPorts(2)) {
+      const args = ["-c", script, process.execPath, kvorumPath, `${port}`];
+      const node = lab.start("sh", args, { TMPDIR: directory });
+      nodes.push(node);
+      await node.waitFor(/Ready to accept connections/);
+      expect(await ask(port, "INCR runs")).toBe(":1");
+    }
+    for (const node of nodes) await node.terminate();
+    expect(readdirSync(directory)).toEqual([]);
+  },
+);
+
 test("a single node says that it found nothing to import, and that no node can join", async () => {
   const port = `${(await freeServerPorts(1))[0]!}`;
   const flags = ["--bind", "0.0.0.0", "--announce", "127.0.0.1", "--import-redis-data", "yes"];

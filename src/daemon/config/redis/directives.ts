@@ -349,7 +349,7 @@ export const directiveRules: readonly DirectiveRule[] = [
   },
   {
     names: "save",
-    text: "Kvorum takes snapshots automatically, and cannot run without persistence.",
+    text: 'Kvorum takes snapshots automatically. For `save ""`, see [data files](#data-files).',
     isList: true,
     format: /^[\d ]*$/,
   },

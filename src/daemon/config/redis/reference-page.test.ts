@@ -62,6 +62,11 @@ After the import, the node moves the files into the subdirectory \`former-redis-
 backup job fails instead of copying old data. To return to Redis with that data, move them back. If
 files of Redis appear later, the node does not start until you move them away.
 
+A node always stores its data on disk. Only \`kvorum redis-server --save ""\`, without
+\`appendonly yes\`, uses a temporary directory and deletes it on exit, so that each server of a
+test starts empty. That does not apply with \`dir\`, \`data\`, \`join\`, \`bootstrap-expect\` or
+\`import-redis-data\`, or in the container image.
+
 ## Background
 
 With \`daemonize yes\`, the command returns when the node is ready, or after 10 seconds. It fails if

@@ -22,11 +22,15 @@ function write(name: string, text = ""): string {
   return path;
 }
 
-async function parse(args: string[], environment = {}): Promise<ServerConfig> {
+async function parse(
+  args: string[],
+  environment = {},
+  isRedisServer = false,
+): Promise<ServerConfig> {
   const command = new Command().exitOverride().configureOutput({ writeErr: () => {} });
   addServerFlags(command);
   const flags = command.parse(args, { from: "user" }).opts();
-  const { values, redis } = await gatherSettings(flags, environment);
+  const { values, redis } = await gatherSettings(flags, environment, isRedisServer);
   return { ...resolveServerConfig(plainValues(values)), redis };
 }
 
@@ -135,6 +139,21 @@ test.each([
 test("warns about persistence and databases", async () => {
   const { redis } = await parse(["--save", "", "--databases", "4"]);
   expect(redis?.differences.join()).toMatch(/survives a restart.*16 databases/);
+});
+
+test.each([
+  ["--appendonly no", {}, true],
+  ["--appendonly yes", {}, false],
+  ["--save 60 1", {}, false],
+  ["--dir .", {}, false],
+  ["--join 127.0.0.1:17000", {}, false],
+  ["--bootstrap-expect 1", {}, false],
+  ["--import-redis-data yes", {}, false],
+  ["--port 7000", { KVORUM_DATA: root }, false],
+  ["--port 7000", { KVORUM_DEFAULT_DATA: root }, false],
+])('`redis-server --save "" %s` with %j has temporary data: %s', async (flags, env, expected) => {
+  const { redis } = await parse(["--save", "", ...flags.split(" ")], env, true);
+  expect(redis?.isTemporary).toBe(expected);
 });
 
 test("a file overrides the defaults of an image, but does not abandon a node's data", async () => {

@@ -1,7 +1,9 @@
 // Applies Redis directives to a node's settings in their order, and then resolves those that depend
 // on each other. directives.ts decides what each one does.
+import { randomUUID } from "node:crypto";
 import { realpathSync } from "node:fs";
-import { resolve } from "node:path";
+import { tmpdir } from "node:os";
+import { join, resolve } from "node:path";
 import { InvalidArgumentError } from "commander";
 import { closestOf } from "../../../base/closest-name.ts";
 import type { ConfiguredUser } from "../../../server/core/users.ts";
@@ -18,6 +20,8 @@ import { ANNOUNCE_DIRECTIVES, directiveNames, ruleOf } from "./directives.ts";
 import { type Directive, includedFiles, parseAclFile, parseDirectives } from "./syntax.ts";
 
 const TLS_FILES = ["tls-cert-file", "tls-key-file", "tls-ca-cert-file"];
+/** An operator who gives one of these settings expects the node to keep its data. */
+const LASTING_SETTINGS = ["data", "import-redis-data", "join", "bootstrap-expect"];
 
 /** The files of a server that runs in the background. Each is null if it is not configured. */
 export interface Background {
@@ -32,6 +36,8 @@ export interface RedisConfig {
   readonly files: RedisFiles;
   /** Null if the server stays in the foreground. */
   readonly background: Background | null;
+  /** Whether the data directory is deleted when the server exits. */
+  readonly isTemporary: boolean;
   /** The names of the directives that have no effect. */
   readonly ignored: readonly string[];
   /** The ways in which the node will behave differently than its operator may expect. */
@@ -83,6 +89,7 @@ export class RedisSetup {
     const users = this.#resolveUsers();
     if (this.#errors.length > 0) throw badConfig(this.#errors.join("\n"));
     const background = this.#resolveBackground(isRedisServer);
+    const isTemporary = this.#resolvePersistence(isRedisServer);
     this.#noteDifferences();
     const files = {
       rdb: this.#textOf("dbfilename") || DEFAULT_REDIS_FILES.rdb,
@@ -90,10 +97,10 @@ export class RedisSetup {
       aofDirectory: this.#textOf("appenddirname") || DEFAULT_REDIS_FILES.aofDirectory,
       prefersAof: this.#has("appendonly", "yes"),
       directory: this.#directory,
-      isOverridden: this.#isGiven("data"),
+      isOverridden: this.#isGiven("data") && !isTemporary,
     };
     const [ignored, differences] = [[...this.#ignored], [...this.differences]];
-    return { users, files, background, ignored, differences };
+    return { users, files, background, isTemporary, ignored, differences };
   }
 
   // ---- for translations
@@ -246,6 +253,23 @@ export class RedisSetup {
     return null;
   }
 
+  /**
+   * Test launchers turn persistence off and name no directory. They expect each server to start
+   * empty, and run several in one working directory. Returns whether the data is temporary.
+   */
+  #resolvePersistence(isRedisServer: boolean): boolean {
+    if (!this.#last.has("save") || this.#textOf("save") !== "" || this.#has("appendonly", "yes"))
+      return false;
+    if (!isRedisServer || LASTING_SETTINGS.some((name) => this.values.has(name))) {
+      this.differences.add("all data is stored on disk and survives a restart");
+      return false;
+    }
+    const value = join(tmpdir(), `kvorum-${randomUUID()}`);
+    this.values.set("data", { value, source: this.#last.get("save")!.source });
+    this.differences.add(`the data is in ${value}, which is deleted when the server exits`);
+    return true;
+  }
+
   #noteDifferences(): void {
     const note = (text: string): void => void this.differences.add(text);
     const fsync = this.values.get("fsync");
@@ -253,9 +277,6 @@ export class RedisSetup {
       note("every write is synced to disk (see --fsync)");
     } else if (fsync?.source === "--appendfsync" && fsync.value !== "always") {
       note("a crash can lose acknowledged writes, because --appendfsync sets --fsync");
-    }
-    if (this.#last.has("save") && this.#textOf("save") === "" && !this.#has("appendonly", "yes")) {
-      note("all data is stored on disk and survives a restart");
     }
     if (!/^(16)?$/.test(this.#textOf("databases"))) note("there are always 16 databases");
     if (this.#has("supervised", "systemd")) note("the systemd unit must not have Type=notify");
