@@ -2,6 +2,7 @@
 // that other clients are served in between.
 import { limits } from "../base/limits/limits.ts";
 import { RecordType, type Ref } from "../storage/keyspace.ts";
+import { ShardKeyspace } from "../storage/shard-keyspace.ts";
 import type { Args } from "../resp/args.ts";
 import type { ReplyWriter } from "../resp/reply-writer.ts";
 import { replyValue } from "./arguments.ts";
@@ -70,18 +71,26 @@ function beginKeys({ keyspace, database }: CommandContext, args: Args): LongRead
   };
 }
 
+/** A read of many keys waits when its values have overloaded the disk engine's cache this much. */
+const OVERLOAD_BYTES_MAX = 32 * STEP_BYTES;
+
 /** Starts a stepwise MGET, EXISTS or TOUCH. */
 function beginManyKeys(context: CommandContext, args: Args, shape: ManyKeysReply): LongRead {
   const pinned = context.keyspace.view(context.database);
+  const { keyspace } = context;
+  const cache = keyspace instanceof ShardKeyspace ? keyspace.store.residency?.reader.cache : null;
+  const isOverloaded = (): boolean => (cache?.overloadBytes ?? 0) > OVERLOAD_BYTES_MAX;
   let next = 1;
   let found = 0;
   return {
+    prepare: () => (isOverloaded() ? cache!.waitForSpace(0) : null),
     step(reply) {
       const end = Math.min(next + limits.longReadStepKeys, args.count);
       for (let budget = STEP_BYTES; next < end && budget > 0; next++) {
         const ref = pinned.find(args.bytes, args.view, args.offset(next), args.length(next));
         if (ref !== 0) found++;
         budget -= shape.element(context, ref, reply);
+        if (isOverloaded()) budget = 0;
       }
       return next < args.count;
     },

@@ -5,6 +5,8 @@
 export interface ReplyRecipient {
   /** The size up to which a reply is worth building. The default is `limits.replyBytesMax`. */
   readonly replyBytesMax?: number | undefined;
+  /** Called while a reply grows so long that building it blocks the event loop. */
+  onLongReply?(): void;
 }
 
 /** Writes one reply at a time. For an aggregate, write its count first, and then each element. */

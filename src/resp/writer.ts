@@ -33,6 +33,14 @@ const SPARE_BYTES = 2 * BULK_FRAME_BYTES_MAX;
 /** The space for the last elements of a reply that has reached its limit. */
 const TAIL_BYTES = 4096;
 
+/**
+ * Replies are built up to this much beyond the output buffer limit, which leaves space for the
+ * earlier replies of a pipeline.
+ */
+export const REPLY_MARGIN_BYTES: number = 16 * 1024 * 1024;
+/** The recipient is notified before a buffer of this size is filled. */
+const LONG_REPLY_BYTES = 16 * 1024 * 1024;
+
 /** The number of error codes that are counted separately. Further codes are counted as `OTHER`. */
 const ERROR_CODES_MAX = 128;
 /** Matches characters that end a line or do not fit into one byte. */
@@ -95,6 +103,10 @@ export class RespWriter implements ReplyWriter {
   get replyBytesMax(): number {
     const wanted = this.recipient && (this.recipient.replyBytesMax ?? limits.replyBytesMax);
     return Math.max(this.#limitBytes, wanted ?? 0);
+  }
+
+  onLongReply(): void {
+    this.recipient?.onLongReply?.();
   }
 
   /** The size of the output, including what was discarded. */
@@ -374,6 +386,7 @@ export class RespWriter implements ReplyWriter {
     }
     // Near the limit, go to it in one step. The part that stays unwritten takes no physical memory.
     const doubled = Math.max(needed + SPARE_BYTES, this.bytes.length * 2);
+    if (doubled >= LONG_REPLY_BYTES) this.onLongReply();
     this.#replace(doubled * 2 > bytesMax ? Math.max(needed, bytesMax) + TAIL_BYTES : doubled);
   }
 

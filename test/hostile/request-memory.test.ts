@@ -1,5 +1,6 @@
 // Sends each kind of request that can produce much more than it receives to nodes with
 // `maxmemory 256mb`, most of it in use. No request may take a node above 1 GiB of resident memory.
+// Two further layouts have far more data than their cache, and no memory limit.
 import { readFileSync, writeFileSync } from "node:fs";
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
 import { Lab } from "../support/lab.ts";
@@ -76,13 +77,14 @@ const READS: readonly Row[] = [
     () => multi(["ECHO", Buffer.alloc(64 * MIB)], ...times(1_000, () => ["COMMAND"])),
     /not executed/,
   ],
-  ["reads behind a write", () => [WRITE, ...times(200, () => ["GET", "{s}8"])], /^ERR .*replies/],
   [
     "channel names",
     one("SUBSCRIBE", ...times(1_900, (at) => `${at}`.padStart(32_000))),
     /too long/,
   ],
 ];
+
+const QUEUED_READS = (): Command[] => [WRITE, ...times(200, () => ["GET", "{s}8"])];
 
 const WRITES: readonly Row[] = [
   ["reads beside a write", () => multi(WRITE, ...times(2_000, () => ["GET", "{s}8"])), REFUSED],
@@ -178,13 +180,104 @@ const SCRIPTS: readonly Row[] = [
   ["SETRANGE", loop("'SETRANGE', 'new:{s}' .. i, 5e7, 'x'"), TOO_LARGE],
 ];
 
+/** Together, these strings are larger than the bound on the resident memory. */
+const COLD = times(2_400, (at) => `cold:${at}`);
+const UNCACHED = /^ERR the request needs more than .* of uncached data/;
+/** A read that runs in steps succeeds if enough is offloaded between them. */
+const UNCACHED_OR_NONE = new RegExp(`${UNCACHED.source}|^$`);
+
+const COLD_READS: readonly Row[] = [
+  ["MGET", one("MGET", ...COLD), LONG],
+  ["EXISTS", one("EXISTS", ...COLD), UNCACHED_OR_NONE],
+  ["PFCOUNT", one("PFCOUNT", ...COLD), UNCACHED],
+  ["reads in MULTI", () => multi(...COLD.slice(0, 450).map((key) => ["STRLEN", key])), UNCACHED],
+  ["HGETALL", one("HGETALL", "hash"), LONG],
+  ["LRANGE", one("LRANGE", "list", 0, -1), LONG],
+  ["SORT", one("SORT_RO", "list", "ALPHA", "LIMIT", 0, 1), UNCACHED],
+  ["SORT BY", one("SORT_RO", "names", "BY", "*", "ALPHA", "LIMIT", 0, 1), UNCACHED],
+  ["SUNION", one("SUNION", "set", "missing"), UNCACHED],
+  ["SINTER with a small set", one("SINTER", "set", "few"), null],
+  ["EXISTS in a script", script("redis.call('EXISTS', unpack(KEYS))", ...COLD), UNCACHED],
+  ["SORT in a script", script("redis.call('SORT_RO', KEYS[1], 'ALPHA')", "list"), UNCACHED],
+];
+
+function* coldData(): Generator<Command> {
+  for (const key of COLD) yield ["SETRANGE", key, 500_000, "x"];
+  yield ["RPUSH", "names", ...COLD];
+  yield ["SADD", "few", "a", "b"];
+  for (let from = 0; from < 25_600; from += 128) {
+    const items = times(128, (at) => `${from + at}`.padEnd(8_192));
+    yield ["RPUSH", "list", ...items];
+    yield ["SADD", "set", ...items];
+    yield ["HSET", "hash", ...items.flatMap((item, at) => [from + at, item])];
+  }
+}
+
+const LOST = /TOO_LARGE the write was not executed, because its reply/;
+
+/** If one of these took effect, its key would be missing afterward. */
+const REMOVALS: readonly Row[] = [
+  ["LPOP", one("LPOP", "list", 1e6), LOST],
+  ["LPOP with a token", one("KV.ONCE", "t1", "LPOP", "list", 1e6), /^OOM .* its reply/],
+  ["LPOP of a few large elements", one("LPOP", "list", 128), LOST],
+  ["LMPOP", one("LMPOP", 1, "list", "LEFT", "COUNT", 1e6), LOST],
+  ["GETDEL", one("GETDEL", "string"), LOST],
+  [
+    "a renamed list in MULTI",
+    () => multi(["RENAME", "list", "taken"], ["LRANGE", "taken", 0, -1], ["DEL", "taken"]),
+    LOST,
+  ],
+  ["LPOP in a script", script("redis.pcall('LPOP', KEYS[1], 1e6)", "list"), /had no effect/],
+  ["a short reply", one("RPOP", "list", 1_000), null],
+];
+
+function* removableData(): Generator<Command> {
+  for (let at = 0; at < 128; at++) yield ["RPUSH", "list", Buffer.alloc(1.125 * MIB)];
+  yield ["RPUSH", "list", ...times(10_000, () => "x")];
+  yield ["SETRANGE", "string", 130 * MIB, "x"];
+}
+
+/** Returns a layout for the whole sweep. */
+function swept(name: string, nodes: number, shards: number, engine: string) {
+  const rows: readonly Row[] = [
+    ...READS,
+    // A follower requests no more replies than it can pass on, so it may not have to reject any.
+    ["reads behind a write", QUEUED_READS, nodes > 1 ? /^ERR .*replies|^$/ : /^ERR .*replies/],
+    ...WRITES,
+    ...(engine === "disk" ? [] : PIPELINES),
+    ...SCRIPTS.map(([row, ...rest]): Row => [`${row} in a script`, rest[0], rest[1]]),
+  ];
+  const flags = ["--maxmemory", "256mb", "--engine", engine];
+  return { name, nodes, shards, flags, data: sweptData, rows, httpRows: HTTP_ROWS };
+}
+
+const HTTP_ROWS = [
+  ["a rejected read", ["MGET", ...many("{s}8")], 400],
+  ["a read of escaped bytes", ["MGET", ...times(15, () => "ballast:0")], 413],
+] as const;
+
+const ONE_NODE = { nodes: 1, shards: 1, httpRows: [] };
+const UNLIMITED = {
+  ...ONE_NODE,
+  flags: ["--engine", "memory"],
+  data: removableData,
+  rows: REMOVALS,
+};
 const LAYOUTS = [
-  { name: "the disk engine", nodes: 1, shards: 1, engine: "disk" },
-  { name: "four shards", nodes: 1, shards: 4, engine: "memory" },
+  swept("the disk engine", 1, 1, "disk"),
+  swept("four shards", 1, 4, "memory"),
+  {
+    ...ONE_NODE,
+    name: "a small cache",
+    flags: ["--maxmemory", "16mb", "--engine", "disk", "--compression", "lz4"],
+    data: coldData,
+    rows: COLD_READS,
+  },
+  { ...UNLIMITED, name: "no memory limit" },
   ...repeats(
-    { name: "one shard", nodes: 1, shards: 1, engine: "memory" },
-    { name: "a follower", nodes: 3, shards: 1, engine: "memory" },
-    { name: "a sharded cluster", nodes: 3, shards: 4, engine: "memory" },
+    swept("one shard", 1, 1, "memory"),
+    swept("a follower", 3, 1, "memory"),
+    swept("a sharded cluster", 3, 4, "memory"),
   ),
 ];
 
@@ -192,9 +285,9 @@ function peakMibOf(pid: number): number {
   return Number(/VmHWM:\s+(\d+)/.exec(readFileSync(`/proc/${pid}/status`, "latin1"))![1]) / 1024;
 }
 
-async function fill(connection: RespConnection): Promise<void> {
+function sweptData(): Command[] {
   const large = "x".repeat(MIB);
-  const commands: Command[] = [
+  return [
     ...times(20, (at) => ["SETRANGE", `ballast:${at}`, 8 * MIB, "x"]),
     ...SPREAD.map((key) => ["SET", key, large]),
     ["SET", "{s}8", "x".repeat(8 * MIB)],
@@ -206,31 +299,36 @@ async function fill(connection: RespConnection): Promise<void> {
     ["XADD", "{s}stream", "*", "f", large],
     ["JSON.SET", "{s}json", "$", `["${large}"]`],
   ];
-  for (const command of commands) await connection.request(...command);
 }
 
 describe.skipIf(process.platform !== "linux").each(LAYOUTS)(
   "$name",
-  ({ nodes, shards, engine }) => {
+  ({ nodes, shards, flags, data, rows, httpRows }) => {
     const lab = new Lab();
     let cluster: ProcessCluster;
     let admin: RespConnection;
     let keyCount = "";
 
     beforeAll(async () => {
-      const flags = ["--maxmemory", "256mb", "--engine", engine];
       const options = { nodes, shards, flags, formation: "join", fsync: "no", http: true } as const;
       // As in `bin/kvorum`, the allocator returns freed memory at once.
       const wrapper = (): string[] => ["env", "MALLOC_MMAP_THRESHOLD_=65536"];
       cluster = await ProcessCluster.start(lab, { ...options, wrapper });
       admin = await RespConnection.open(cluster.ports.at(-1)!);
-      await fill(admin);
+      for (const command of data()) await admin.request(...command);
       keyCount = await admin.send("DBSIZE");
-    }, 120_000);
+    }, 300_000);
     afterAll(async () => {
       admin.close();
       await lab.close();
     });
+
+    async function untilWritable(port: number): Promise<void> {
+      const connection = await RespConnection.open(port);
+      const isWritable = async (): Promise<boolean> =>
+        !(await connection.send("SET", "new:probe", "1", "XX")).startsWith("-");
+      await cluster.until("writes are accepted", isWritable).finally(() => connection.close());
+    }
 
     /** Runs a request, checks the memory and that no key was lost, and returns the errors. */
     async function errorsOf(request: () => Promise<string[]>): Promise<string[]> {
@@ -248,16 +346,12 @@ describe.skipIf(process.platform !== "linux").each(LAYOUTS)(
       const added = (await admin.request("KEYS", "new:*")) as string[];
       for (const key of added) await admin.request("DEL", key);
       expect(await admin.send("DBSIZE")).toBe(keyCount);
+      // The nodes learn from heartbeats that the others have free memory again.
+      for (const port of added.length > 1 ? cluster.ports : []) await untilWritable(port);
       expect(peakMib).toBeLessThan(PEAK_MIB_MAX);
       return [...new Set(errors)];
     }
 
-    const rows = [
-      ...READS,
-      ...WRITES,
-      ...(engine === "disk" ? [] : PIPELINES),
-      ...SCRIPTS.map(([name, ...rest]): Row => [`${name} in a script`, rest[0], rest[1]]),
-    ];
     test.each(rows)("%s", { timeout: 2 * REPLY_MS_MAX }, async (_name, pipeline, error) => {
       const connection = await RespConnection.open(cluster.ports.at(-1)!);
       const commands = pipeline();
@@ -267,29 +361,29 @@ describe.skipIf(process.platform !== "linux").each(LAYOUTS)(
         const all = replies.flatMap((reply) => reply.items.concat(reply));
         return all.filter(({ kind }) => kind === "error").map(({ text }) => text);
       }).finally(() => connection.close());
-      const wanted = expect.arrayContaining([expect.stringMatching(error ?? "")]) as unknown;
-      expect(errors).toEqual(error === null ? [] : wanted);
+      expect(errors.length > 0 ? errors : [""]).toContainEqual(
+        expect.stringMatching(error ?? /^$/),
+      );
     });
 
-    test.each([
-      ["a rejected read", "/v1/command", { command: ["MGET", ...many("{s}8")] }, 400],
-      [
-        "a read of escaped bytes",
-        "/v1/command",
-        { command: ["MGET", ...times(15, () => "ballast:0")] },
-        413,
-      ],
-    ])("%s over HTTP", { timeout: REPLY_MS_MAX }, async (_name, path, body, status) => {
-      const results = await errorsOf(async () => {
-        const response = await fetch(`http://127.0.0.1:${cluster.nodes.at(-1)!.httpPort}${path}`, {
-          method: "POST",
-          headers: { "content-type": "application/json" },
-          body: JSON.stringify(body),
+    test.each([...httpRows])(
+      "%s over HTTP",
+      { timeout: REPLY_MS_MAX },
+      async (_name, command, status) => {
+        const results = await errorsOf(async () => {
+          const response = await fetch(
+            `http://127.0.0.1:${cluster.nodes.at(-1)!.httpPort}/v1/command`,
+            {
+              method: "POST",
+              headers: { "content-type": "application/json" },
+              body: JSON.stringify({ command }),
+            },
+          );
+          await response.body?.cancel();
+          return [String(response.status)];
         });
-        await response.body?.cancel();
-        return [String(response.status)];
-      });
-      expect(results).toEqual([String(status)]);
-    });
+        expect(results).toEqual([String(status)]);
+      },
+    );
   },
 );

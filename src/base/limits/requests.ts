@@ -91,8 +91,9 @@ export const requestLimits: Record<RequestLimit, Limit> = {
       "Size up to which a node builds a reply, unless it consists mostly of one value. It rises " +
       "with `client-output-buffer-limit`, which must allow the reply on the leader too.",
     whenExceeded:
-      "A read is rejected. So is a write that exceeds `writeMemoryBytesMax`. Any other write " +
-      "takes effect, and fails with `UNCERTAIN`.",
+      "A read is rejected. A write whose reply exceeds this size less 16 MiB fails with " +
+      "`TOO_LARGE`. If the sizes of its keys do not show that, as when it requests the same data " +
+      "many times, it takes effect and fails with `UNCERTAIN`.",
   },
   operationBytesMax: {
     // In its Raft log entry, the operation may follow a batch of other operations.

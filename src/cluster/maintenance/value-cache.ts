@@ -69,6 +69,9 @@ export class ValueCache implements CacheLimit {
   isFull = false;
   /** How many times a load has had to wait since the node started. */
   waits = 0;
+  overloadBytes = 0;
+  /** The largest load since the cache last had free space. */
+  #largestLoadBytes = 0;
   readonly busy: BusyValues;
   readonly #environment: NodeEnvironment;
   readonly #options: NodeOptions;
@@ -102,6 +105,10 @@ export class ValueCache implements CacheLimit {
 
   get limitBytes(): number {
     return this.#shards.system.memory.settings.maxMemoryBytes || this.#options.cacheBytes;
+  }
+
+  get overloadBytesMax(): number {
+    return Math.max(limits.defaultReplyBytesMax, this.limitBytes / 2);
   }
 
   /**
@@ -165,6 +172,8 @@ export class ValueCache implements CacheLimit {
 
   onLoad(bytes: number): void {
     this.#uncheckedBytes += bytes;
+    this.overloadBytes += Math.min(bytes, this.#largestLoadBytes);
+    this.#largestLoadBytes = Math.max(bytes, this.#largestLoadBytes);
     if (!this.#isRunning || this.#uncheckedBytes > this.#marginBytes * RECHECK_FRACTION)
       this.#checkUsage();
   }
@@ -209,7 +218,10 @@ export class ValueCache implements CacheLimit {
   #freeBytes(usedBytes: number): number {
     this.#uncheckedBytes = 0;
     this.#floorBytes = Math.min(this.#floorBytes, usedBytes);
-    return Math.max(this.limitBytes, this.#floorBytes) + this.#marginBytes - usedBytes;
+    const freeBytes = Math.max(this.limitBytes, this.#floorBytes) + this.#marginBytes - usedBytes;
+    if (freeBytes >= 0) this.#largestLoadBytes = 0;
+    this.overloadBytes = Math.max(0, Math.min(this.overloadBytes, -freeBytes));
+    return freeBytes;
   }
 
   /**

@@ -27,6 +27,7 @@ const FLAGS_AT = 7;
 const INITIAL_BYTES = 16 * 1024;
 /** A larger buffer is not kept for reuse. */
 const KEPT_BYTES_MAX = 2 * 1024 * 1024;
+const HUGE_BYTES_MIN = 16 * 1024 * 1024;
 const PAGE_BYTES = 4096;
 const NO_BYTES = Buffer.alloc(0);
 const NO_VIEW = new DataView(NO_BYTES.buffer);
@@ -126,7 +127,9 @@ export class OperationBuffer {
   }
 
   #grow(needed: number): void {
-    const wanted = Math.max(needed, this.bytes.length * 2, this.#initialBytes);
+    // Without spare space, the next operation would copy a huge one again.
+    const roomy = needed > HUGE_BYTES_MIN ? needed + KEPT_BYTES_MAX : needed;
+    const wanted = Math.max(roomy, this.bytes.length * 2, this.#initialBytes);
     const spare = this.#spare.length >= needed ? this.#spare : null;
     this.#spare = NO_BYTES;
     const grown = spare ?? this.#memory?.acquire(wanted) ?? Buffer.allocUnsafeSlow(wanted);

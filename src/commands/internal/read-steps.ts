@@ -9,6 +9,7 @@ import { argsOfParts } from "../../resp/args-builder.ts";
 import type { ReplyWriter } from "../../resp/reply-writer.ts";
 import { RespWriter } from "../../resp/writer.ts";
 import type { CommandContext, DataCommand } from "../command.ts";
+import { applyCollecting, loadErrorOf } from "../read-memory.ts";
 import { internalCommand } from "../define.ts";
 import { visitKeys } from "../table.ts";
 import { NameRanges } from "./txn-format.ts";
@@ -103,12 +104,19 @@ function read(context: CommandContext, args: Args, reply: ReplyWriter): void {
   head.writeUInt16LE(keyspace.writePosition, 8);
   replies.reset(args.bytes[args.offset(1)]!);
   const shares = args.length(1) > 1 ? args.view.getUint16(args.offset(1) + 1, true) : 0;
-  const isOverLimit = (): boolean => areTooLong() || context.work * shares > context.workMax;
+  const isBounded = keyspace.hasColdValues && context.index === 0;
+  let isTooCold = false as boolean;
+  const isOverLimit = (): boolean =>
+    isTooCold || areTooLong() || context.work * shares > context.workMax;
   context.work = 0;
   for (let index = FIRST_STEP; index < args.count && !isOverLimit(); index++) {
     const command = enterStep(context, args, index);
     if (shares === 0) context.work = 0;
-    if (readableKeys(context, command) !== null) command.apply(context, stepArgs, replies);
+    if (readableKeys(context, command) !== null) {
+      isTooCold = isBounded && loadErrorOf(keyspace, context.database, command, stepArgs) !== null;
+      if (!isBounded) command.apply(context, stepArgs, replies);
+      else if (!isTooCold) applyCollecting(command, context, stepArgs, replies);
+    }
     head.writeUInt32LE(replies.length, POINT_BYTES + (index - FIRST_STEP) * END_BYTES);
   }
   const isRejected = isOverLimit();

@@ -7,6 +7,7 @@ import { NullReplyWriter, type ReplyWriter } from "../../resp/reply-writer.ts";
 import { applyObserved, matchesArity } from "../arguments.ts";
 import type { CommandContext, DataCommand } from "../command.ts";
 import { internalCommand } from "../define.ts";
+import { applyRead } from "../read-memory.ts";
 import { recordCommand } from "../keys/keys.ts";
 import { decodeOperation, operationCommandId, operationDatabase } from "./operation.ts";
 import { CommandTable, dataCommands } from "../table.ts";
@@ -169,7 +170,9 @@ function runStep(
   context.database = operationDatabase(args.bytes, args.offset(index));
   if (scripts) scripts.step(command, into, reply);
   else if (stepFilter) stepFilter.run(command, context, into, reply, args.offset(index));
-  else applyObserved(command, context, into, reply);
+  else if (context.index !== 0 || !context.keyspace.pages || !command.flags.includes("readonly"))
+    applyObserved(command, context, into, reply);
+  else applyRead(command, context, into, reply);
   context.database = database;
 }
 

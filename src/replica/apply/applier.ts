@@ -135,10 +135,12 @@ export class Applier {
   setLongWorkHandler(onLongWork: () => void): void {
     this.context.onLongWork = this.reading.onLongWork = onLongWork;
     this.keyspace.slotMigrator.onLongWork = onLongWork;
+    this.keyspace.store.arena.segments.onLongWork = onLongWork;
   }
 
   /** Announces long work if this many bytes are about to be processed without yielding. */
   expectBytes(bytes: number): void {
+    this.keyspace.store.arena.segments.unannouncedBytes = 0;
     if (bytes >= limits.longWorkBytes) this.context.onLongWork?.();
   }
 

@@ -25,6 +25,7 @@ import {
   type OperationOrigin,
   readOrigin,
 } from "../../commands/internal/operation.ts";
+import { applyRead } from "../../commands/read-memory.ts";
 import type { CommandTable } from "../../commands/table.ts";
 import { Args } from "../../resp/args.ts";
 import type { NullReplyWriter, ReplyWriter } from "../../resp/reply-writer.ts";
@@ -126,7 +127,9 @@ export class OperationRunner implements NonKeyspaceState {
     decodeOperation(data, view, at, args);
     reading.database = operationDatabase(data, at);
     reading.work = 0;
-    this.#commandAt(view, at, args).apply(reading, args, reply);
+    const command = this.#commandAt(view, at, args);
+    if (reading.keyspace.pages === null) command.apply(reading, args, reply);
+    else applyRead(command, reading, args, reply);
   }
 
   /** Runs the write at offset `at`, and returns the offset of the next one. */

@@ -18,11 +18,11 @@ import type { TxnId } from "../../commands/internal/txn-format.ts";
 import type { HeldLock } from "../../commands/internal/txn-lock.ts";
 import { runSeeded, type SeededOperation } from "../../commands/internal/txn-part.ts";
 import { preparedTxn } from "../../commands/internal/txn-records.ts";
+import { applyCollecting } from "../../commands/read-memory.ts";
 import { ELEMENT_BYTES } from "../../commands/work.ts";
 import { Args } from "../../resp/args.ts";
 import { RespWriter } from "../../resp/writer.ts";
-import { isValueCorruption } from "../../storage/disk/value-log.ts";
-import type { ShardKeyspace } from "../../storage/shard-keyspace.ts";
+import { CORRUPT_VALUE_ERROR, isValueCorruption } from "../../storage/disk/value-log.ts";
 import { beginNested } from "../../storage/tentative-writes.ts";
 import type { ShardState } from "../apply/applier.ts";
 import { ApplyContext } from "../apply/apply-context.ts";
@@ -124,13 +124,13 @@ export class Evaluator {
   readonly #missed = new MissedKeys();
 
   constructor(
-    keyspace: ShardKeyspace,
+    keyspace: ShardState["keyspace"],
     pinned: PinnedValues,
     budgetBytes: number,
     { isInMemory = false, replyBytesMax = 0 }: Partial<EvaluatingReplica> = {},
   ) {
     this.#isInMemory = isInMemory;
-    this.#recipient = { replyBytesMax };
+    this.#recipient = { replyBytesMax, onLongReply: () => this.context.onLongWork?.() };
     const { store, signals, access } = keyspace;
     const { writeIndex, writePosition } = store;
     const [watchCount, wasMuted] = [signals.watchCount, access?.muted === true];
@@ -188,7 +188,8 @@ export class Evaluator {
     const database = operationDatabase(operation, 0);
     const abort = diskAbortOf(keyspace, database, command, args, this.yieldsForDisk);
     if (abort === null) return EvaluationStatus.done;
-    if (abort.arrival === null) return EvaluationStatus.corrupt;
+    if (abort.end === CORRUPT_VALUE_ERROR) return EvaluationStatus.corrupt;
+    if (abort.arrival === null) return EvaluationStatus.overBudget;
     this.arrivals.push(abort.arrival);
     return EvaluationStatus.cold;
   }
@@ -319,7 +320,7 @@ export class Evaluator {
     const { pages } = context.keyspace;
     capture.recipient = this.#recipient;
     const run = (): void => {
-      if (meter === null) command.apply(context, this.#args, capture);
+      if (meter === null) applyCollecting(command, context, this.#args, capture);
       else meter.run(command, context, this.#args, capture);
     };
     try {

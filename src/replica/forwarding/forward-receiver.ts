@@ -80,6 +80,10 @@ class PeerSession implements ReplyTarget {
     return this.#owner.replyBytesMax;
   }
 
+  onLongReply(): void {
+    this.#owner.onLongReply();
+  }
+
   longReplyError(bytes: number, earlierBytes = 0): string | null {
     return this.#owner.isQueueFull(this.from, bytes, earlierBytes) ? TOO_MANY_QUEUED : null;
   }
@@ -143,7 +147,7 @@ export type ForwardTimeListener = (
   sampledRuns: number,
 ) => void;
 
-type ReplyMemory = Pick<Replica, "replyBytesMax" | "writeBytesMax">;
+type ReplyMemory = Pick<Replica, "replyBytesMax" | "writeBytesMax" | "state">;
 
 /** Receives the operations that other nodes forward to this one. */
 export class ForwardReceiver {
@@ -180,6 +184,10 @@ export class ForwardReceiver {
 
   get replyBytesMax(): number {
     return this.#memory().replyBytesMax;
+  }
+
+  onLongReply(): void {
+    this.#memory().state.context.onLongWork?.();
   }
 
   /** Whether a large reply to a read must be rejected, because too many are waiting to be sent. */

@@ -13,6 +13,7 @@ import {
   OperationBuffer,
 } from "../../commands/internal/operation.ts";
 import { firstSlotOfEncoded } from "../../commands/internal/operation-keys.ts";
+import { applyCollecting } from "../../commands/read-memory.ts";
 import type { Args } from "../../resp/args.ts";
 import type { RespWriter } from "../../resp/writer.ts";
 import { Trait, traitsOf } from "./command-traits.ts";
@@ -184,6 +185,7 @@ export class Effects {
     context.work = 0;
     if (isWrite) this.#add(command.id, database, args);
     if (isWrite && contexts.meter) contexts.meter.run(command, context, args, reply);
+    else if (context.keyspace.pages) applyCollecting(command, context, args, reply);
     else command.apply(context, args, reply);
   }
 

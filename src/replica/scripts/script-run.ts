@@ -14,6 +14,7 @@ import {
   usesUndeclaredKeys,
   visitSlots,
 } from "../../commands/internal/operation-keys.ts";
+import { loadErrorOf } from "../../commands/read-memory.ts";
 import { visitKeys } from "../../commands/table.ts";
 import { Args } from "../../resp/args.ts";
 import { NullReplyWriter, type ReplyWriter } from "../../resp/reply-writer.ts";
@@ -76,7 +77,7 @@ export function runWithPages(
 
 /**
  * Starts loading a command's values, and returns why its script must be aborted: they are corrupt,
- * or still being read. Returns null if they are in memory or will be read synchronously.
+ * too large, or still being read. Returns null if they are in memory or will be read synchronously.
  */
 export function diskAbortOf(
   keyspace: Keyspace,
@@ -86,6 +87,8 @@ export function diskAbortOf(
   yieldsForDisk: boolean,
 ): DiskAbort | null {
   if (!keyspace.hasColdValues) return null;
+  const loadError = loadErrorOf(keyspace, database, command, args);
+  if (loadError !== null) return { end: loadError, arrival: null };
   const arrivals: Promise<void>[] = [];
   const [mayRemove, mayChange] = [mayRemoveKeys(command, args), mayChangeKeys(command)];
   try {

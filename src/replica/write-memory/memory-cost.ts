@@ -22,7 +22,8 @@ const COLLECTED_ELEMENT_BYTES = 160;
 const STORED_FRACTION = 1 / 2;
 /** A reply is built in a growing buffer, and is copied for retries. */
 const REPLY_FACTOR = 4;
-const REPLY_ELEMENT_BYTES = 12;
+/** The size that RESP adds to an element. */
+export const REPLY_ELEMENT_BYTES = 12;
 /** A whole value is read into a buffer, and copied into the cache. */
 const LOADED_FACTOR = 2;
 /** The size of a collection's index of pages, relative to the collection. */

@@ -18,14 +18,15 @@ export function hasTrait({ memory }: DataCommand, trait: MemoryTrait): boolean {
 
 /**
  * Whether a write can need much more memory than its arguments with the memory engine. One that
- * returns a single value cannot, and neither can one that only renames a key.
+ * returns a single element cannot, and neither can one that only renames a key.
  */
 export function mayMultiply(command: DataCommand): boolean {
-  const { memory = [], flags, group } = command;
+  const { memory = [], flags, group, name } = command;
   return memory.some((trait) => {
     if (trait === "stores") return flags.includes("denyoom");
-    // The commands of these types take a list of elements.
-    if (trait === "returnsValue") return group === "hash" || group === "stream";
+    // The commands of these types take a list of elements. A string may be too long for a reply.
+    if (trait === "returnsValue")
+      return group === "hash" || group === "stream" || name === "getdel" || name === "getset";
     return trait !== "removesMany";
   });
 }

@@ -1,5 +1,5 @@
 // Keeps the memory that a leader's unapplied entries need within what every replica can afford. It
-// delays and splits batches, and rejects a write that is too large by itself.
+// delays and splits batches, and rejects a write that is too large by itself, or whose reply is.
 // See docs/internals/paged-collections.md.
 import { CommandId } from "../../commands/ids.ts";
 import { operationArgumentCount, operationCommandId } from "../../commands/internal/operation.ts";
@@ -15,8 +15,10 @@ import type { EntryHeader } from "../apply/entry-header.ts";
 import { type Batch, LOGGED } from "../operations/batch.ts";
 import { SpeculativeState } from "../scripts/speculative-state.ts";
 import { MemoryEstimate } from "./estimate.ts";
-import { MeteringObserver, OverBudget, WriteMeter } from "./write-meter.ts";
+import { MeteringObserver, OverBudget, ReplyTooLong, WriteMeter } from "./write-meter.ts";
 import { mayMultiply, multipliesById } from "./memory-traits.ts";
+import { deliverableBytesOf, mayFillReply, ReplyEstimate } from "./reply-estimate.ts";
+import type { ReplyRecipient } from "../../resp/reply-writer.ts";
 
 /** The memory that an entry needs. See `MemoryCost`. */
 export interface EntryCost {
@@ -73,9 +75,11 @@ export class WriteBudget {
   }
 
   /** Whether a batch must be judged. With the memory engine, few commands need that. */
-  appliesTo(batch: Batch): boolean {
+  appliesTo(batch: Batch, applier: Applier): boolean {
     const { writeBytesMax, isInMemory } = this.#limits;
-    return writeBytesMax() !== Infinity && (batch.mayMultiply !== 0 || !isInMemory());
+    if (writeBytesMax() !== Infinity) return batch.mayMultiply !== 0 || !isInMemory();
+    if (batch.mayMultiply === 0) return false;
+    return mayFillReply(applier.keyspace, this.#raft.uncommittedBytes + batch.bytes);
   }
 
   /**
@@ -101,7 +105,7 @@ export class WriteBudget {
   /** Whether {@link judge} will certainly admit all of a batch that has no scripts. */
   admitsAll(batch: Batch, applier: Applier): boolean {
     this.#shared = null;
-    if (!this.appliesTo(batch)) return true;
+    if (!this.appliesTo(batch, applier)) return true;
     const bytesMax = this.#limits.writeBytesMax();
     const freeBytes = this.#freeBytes(bytesMax);
     this.#shared = this.#estimate(batch, applier, bytesMax);
@@ -143,7 +147,7 @@ export class WriteBudget {
       this.#uncheckedBytes = this.#unapplied.reduce((sum, { bytes }) => sum + bytes, 0);
       return check;
     }
-    return (bytes, view, at, isFirst) => {
+    return (bytes, view, at, isFirst, target) => {
       const id = operationCommandId(view, at);
       let grows = false as boolean;
       const isDue = this.#uncheckedBytes + cost.bytes > UNCHECKED_BYTES_MAX;
@@ -152,7 +156,7 @@ export class WriteBudget {
           grows ||= mayMultiply(command) && command.flags.includes("denyoom");
         });
       }
-      return grows ? rejection : check(bytes, view, at, isFirst);
+      return grows ? rejection : check(bytes, view, at, isFirst, target);
     };
   }
 
@@ -162,11 +166,16 @@ export class WriteBudget {
     const [{ store }, isInMemory] = [applier.keyspace, this.#limits.isInMemory()];
     const estimate = new MemoryEstimate(store, areSizesStale, unappliedBytes, isInMemory);
     const { cost } = estimate;
-    const fits: WriteCheck = (bytes, view, at, isFirst) => {
+    const replies = mayFillReply(applier.keyspace, unappliedBytes)
+      ? new ReplyEstimate(applier.keyspace, unappliedBytes)
+      : null;
+    const fits: WriteCheck = (bytes, view, at, isFirst, target) => {
       const id = operationCommandId(view, at);
       const isPlainSet = id === CommandId.set && operationArgumentCount(view, at) === 2;
       if (isPlainSet || isScripted(id) || (isInMemory && multipliesById[id] === 0)) return true;
-      estimate.add(bytes, view, at);
+      const isChecked = replies !== null && multipliesById[id] !== 0 && !NEVER_REJECTED.has(id);
+      if (isChecked && replies.bytesOf(bytes, view, at) > deliverableBytesOf(target)) return false;
+      if (bytesMax !== Infinity) estimate.add(bytes, view, at);
       return cost.divisibleBytes <= bytesMax || (isFirst && NEVER_REJECTED.has(id));
     };
     return admitWhile(batch, applier, cost, this.#unlessFull(cost, fits));
@@ -178,19 +187,20 @@ export class WriteBudget {
       this.#speculative = SpeculativeState.forDryRuns(applier, this.#clock, this.#random);
     const speculative = this.#speculative;
     const meter = new WriteMeter(bytesMax, this.#limits.isInMemory());
-    speculative.context.observer = new MeteringObserver(meter);
+    const observer = (speculative.context.observer = new MeteringObserver(meter));
     let isTorn = false;
-    const run: WriteCheck = (bytes, view, at, isFirst) => {
+    const run: WriteCheck = (bytes, view, at, isFirst, target) => {
       const id = operationCommandId(view, at);
       if (isScripted(id) || isTorn) return false;
       meter.isEnforced = !isFirst || !NEVER_REJECTED.has(id);
       meter.hasToken = hasToken(bytes, view, at);
+      observer.beginReply(NEVER_REJECTED.has(id) ? Infinity : deliverableBytesOf(target));
       try {
         isTorn = !speculative.tryRun(bytes, view, at);
         // A part has committed, so its corrupt data is repaired or skipped when it is applied.
         return !isTorn || (id === CommandId.runPart ? isFirst : CORRUPT_VALUE_ERROR);
       } catch (error) {
-        if (error instanceof OverBudget) return error.message;
+        if (error instanceof OverBudget || error instanceof ReplyTooLong) return error.message;
         throw error;
       }
     };
@@ -210,6 +220,7 @@ type WriteCheck = (
   view: DataView,
   at: number,
   isFirst: boolean,
+  target: ReplyRecipient,
 ) => boolean | string;
 
 /** Admits the operations of a batch up to the first write that fails a check. */
@@ -226,10 +237,10 @@ function admitWhile(
     (batch.scripts > 0 || keyspace.store.residency?.reader.onlyReplica?.isOnlyReplica() === true);
   let [count, admittedBytes] = [0, 0];
   let result = true as boolean | string;
-  batch.forEachStored((kind, { bytes, view }, at) => {
+  batch.forEachStored((kind, { bytes, view }, at, _length, target) => {
     if (result === true && kind === LOGGED) {
       const isCorrupt = checksSteps && corruptionOfStep(keyspace, bytes, view, at) !== null;
-      result = isCorrupt ? CORRUPT_VALUE_ERROR : check(bytes, view, at, count === 0);
+      result = isCorrupt ? CORRUPT_VALUE_ERROR : check(bytes, view, at, count === 0, target);
     }
     if (result !== true) return;
     count++;

@@ -12,13 +12,15 @@ import type { LeafObserver } from "../../storage/collections/tree-nodes.ts";
 import type { Tree } from "../../storage/collections/tree.ts";
 import { ShardKeyspace } from "../../storage/shard-keyspace.ts";
 import type { KeyspaceStore } from "../../storage/store.ts";
-import { MemoryCost } from "./memory-cost.ts";
+import { MemoryCost, REPLY_ELEMENT_BYTES } from "./memory-cost.ts";
 import { hasTrait, multipliesById } from "./memory-traits.ts";
 
 const clientCommands: CommandTable<DataCommand> = new CommandTable(dataCommands);
 
 /** Long work is announced whenever the commands have needed this much more memory. */
 const ANNOUNCED_BYTES = 32 * 1024 * 1024;
+/** The most digits of a score that is written as a whole number. */
+const WHOLE_DOUBLE_BYTES = 9;
 
 /** Interrupts a command that has exceeded the budget. The message is the error reply. */
 export class OverBudget extends Error {
@@ -31,6 +33,17 @@ export class OverBudget extends Error {
       `${hasToken ? "OOM" : "TOO_LARGE"} the write was not executed, because it needs more than ` +
         `${bytesText(budgetBytes)} of memory. Split it into commands, transactions or scripts ` +
         "that process less data, or raise maxmemory",
+    );
+  }
+}
+
+/** Interrupts a dry run whose reply the client would not get. See {@link OverBudget}. */
+export class ReplyTooLong extends Error {
+  constructor(bytesMax: number, hasToken: boolean) {
+    super(
+      `${hasToken ? "OOM" : "TOO_LARGE"} the write was not executed, because its reply would be ` +
+        `longer than ${bytesText(bytesMax)}. Request less data, or raise ` +
+        "client-output-buffer-limit",
     );
   }
 }
@@ -135,10 +148,18 @@ function failedBytesOf({ residency }: KeyspaceStore): number {
 /** Measures all commands of a dry run, however they are nested. It counts their replies too. */
 export class MeteringObserver extends NullReplyWriter implements CommandObserver {
   readonly #meter: WriteMeter;
+  #replyBytes = 0;
+  #replyBytesMax = Infinity;
 
   constructor(meter: WriteMeter) {
     super();
     this.#meter = meter;
+  }
+
+  /** Starts the next operation, whose reply may have this size. */
+  beginReply(bytesMax: number): void {
+    this.#replyBytes = 0;
+    this.#replyBytesMax = bytesMax;
   }
 
   run(command: DataCommand, context: CommandContext, args: Args, reply: ReplyWriter): void {
@@ -155,13 +176,30 @@ export class MeteringObserver extends NullReplyWriter implements CommandObserver
 
   override bulk(_bytes: Uint8Array, _view: DataView, _offset: number, length: number): void {
     this.#meter.onReply(length);
+    this.#count(length);
   }
 
   override bulkText({ length }: string): void {
     this.#meter.onReply(length);
+    this.#count(length);
   }
 
   override raw({ length }: Uint8Array): void {
     this.#meter.onReply(length);
+    this.#count(length);
+  }
+
+  override double({ length }: string): void {
+    this.#count(length);
+  }
+
+  override wholeDouble(): void {
+    this.#count(WHOLE_DOUBLE_BYTES);
+  }
+
+  #count(bytes: number): void {
+    this.#replyBytes += bytes + REPLY_ELEMENT_BYTES;
+    if (this.#replyBytes > this.#replyBytesMax && this.#meter.isEnforced)
+      throw new ReplyTooLong(this.#replyBytesMax, this.#meter.hasToken);
   }
 }

@@ -3,6 +3,7 @@
 import { invariant } from "../../base/invariant.ts";
 import { limits } from "../../base/limits/limits.ts";
 import type { CommandContext, DataCommand, KeyRequirements } from "../../commands/command.ts";
+import { applyRead } from "../../commands/read-memory.ts";
 import type { Args } from "../../resp/args.ts";
 import type { CommandEntry } from "./command-entry.ts";
 import { Dispatch, type DispatchResult, type FinalDispatch } from "./feature.ts";
@@ -58,7 +59,8 @@ function runFast(
   const { isDue } = entry.sampling;
   const startMs = isDue ? clock.monotonicMs() : 0;
   server.batch.timedUntilMs = 0;
-  entry.data!.apply(context, args, writer);
+  if (server.batch.hasColdValues) applyRead(entry.data!, context, args, writer);
+  else entry.data!.apply(context, args, writer);
   if (isDue) entry.recordTime((clock.monotonicMs() - startMs) * 1000, entry.sampling.countTimed(1));
   else entry.sampling.countUntimed(1);
 }
@@ -75,7 +77,8 @@ function runTimed(
   const startMs = server.batch.timedUntilMs || clock.monotonicMs();
   invariant(entry.data !== null, "a timed read is a data command");
   const errorsBefore = writer.errors;
-  entry.data.apply(context, args, writer);
+  if (server.batch.hasColdValues) applyRead(entry.data, context, args, writer);
+  else entry.data.apply(context, args, writer);
   if (writer.errors !== errorsBefore) entry.failedCalls++;
   const endMs = clock.monotonicMs();
   const usec = (endMs - startMs) * 1000;

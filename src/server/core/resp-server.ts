@@ -134,6 +134,10 @@ export class RespServer {
     return replyBytesMaxOf(this.options.outputBufferBytesMax);
   }
 
+  onLongReply(): void {
+    this.backend.announceLongWork();
+  }
+
   /** Creates a server, and then the parts of its features, which may use all of it. */
   static create(
     environment: ServerEnvironment,

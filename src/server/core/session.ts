@@ -471,6 +471,10 @@ export class Session implements ConnectionHandler, ReplyTarget {
     return this.server.replyBytesMax;
   }
 
+  onLongReply(): void {
+    this.server.onLongReply();
+  }
+
   longReplyError(bytes: number, earlierBytes?: number): string | null {
     return this.output.lengthErrorOf(bytes, earlierBytes);
   }

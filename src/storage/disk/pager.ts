@@ -39,6 +39,8 @@ class AttemptStopped extends Error {
 
 export class Pager implements PageSource, PageAccess {
   isDiskSlow = false;
+  /** The total size of the pages that have been read into private buffers. */
+  copiedBytes = 0;
   /** The pages that recent writes have replaced, which other replicas may need for a repair. */
   readonly removed: RemovedPages = new RemovedPages();
   readonly spill: PageSpill;
@@ -135,6 +137,7 @@ export class Pager implements PageSource, PageAccess {
       // A command that passes over many pages must not fill the memory, because none can be
       // offloaded while it runs.
       if (tree.isDetached || (this.#reader.cache.isFull && --this.#pagesLeft < 0)) {
+        this.copiedBytes += contents.length;
         openCopy(entries, contents);
         return;
       }

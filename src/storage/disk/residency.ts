@@ -203,7 +203,9 @@ export class Residency {
   /** Loads the value of the last hashed key's record, if it is cold. */
   fetchValue(db: StoredDatabase, ref: Ref): Promise<void> | null {
     const { arena, keyHash: hash, slot } = this.#store;
-    if (ref === 0 || !arena.isCold(ref)) return null;
+    const { cache } = this.reader;
+    if (ref === 0 || !arena.isCold(ref) || cache.overloadBytes > cache.overloadBytesMax)
+      return null;
     const location = locationOf(arena, ref);
     const isExpected = (entry: Buffer): boolean => isEntryOf(arena, ref, entry, 0);
     const entryNow = this.reader.readIfFast(location, isExpected);

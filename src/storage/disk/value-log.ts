@@ -86,6 +86,10 @@ export interface ValueLog {
 export interface CacheLimit {
   /** Whether the cache is full, so that nothing should be prefetched. */
   readonly isFull: boolean;
+  /** How far loads have taken the cache beyond being full, not counting the largest value. */
+  readonly overloadBytes: number;
+  /** Beyond this overload, values are not prefetched, and reads that need more are rejected. */
+  readonly overloadBytesMax: number;
   /** Returns null if there is space for more data, or a promise that resolves when there is. */
   waitForSpace(bytes: number): Promise<void> | null;
   /** Reports bytes that have been loaded or are being loaded. */
@@ -97,6 +101,8 @@ export interface CacheLimit {
 /** A cache without a limit, for callers that manage the memory themselves. */
 export const NO_CACHE_LIMIT: CacheLimit = {
   isFull: false,
+  overloadBytes: 0,
+  overloadBytesMax: Infinity,
   waitForSpace: () => null,
   onLoad: () => {},
 };

@@ -33,6 +33,9 @@ const SPARE_BYTES_MIN = 2 << 20;
 /** The spare memory that an idle node keeps. */
 const IDLE_SPARE_BYTES = 1 << 20;
 
+/** A short command can store any amount of data, so growth by this much counts as long work. */
+const ANNOUNCED_BYTES = 16 << 20;
+
 /** Memory counts as full at this fraction of all numbers. The rest is for writes in flight. */
 const FULL_FRACTION = 0.9;
 /**
@@ -103,6 +106,10 @@ export class Segments {
   usedStripes = 0;
   /** Whether the node is idle, and so needs little spare memory. */
   isIdle = false;
+  /** Called whenever {@link unannouncedBytes} has become large. */
+  onLongWork: (() => void) | null = null;
+  /** The bytes allocated from the system since the last notice. Each log entry resets it. */
+  unannouncedBytes = 0;
 
   /** The first numbers of spare segments, and of ranges without memory, by their stripe count. */
   readonly #spareSegments = new Map<number, number[]>();
@@ -259,6 +266,10 @@ export class Segments {
   }
 
   #attach(first: number, stripes: number, size: number, kind: number): void {
+    if ((this.unannouncedBytes += size) >= ANNOUNCED_BYTES) {
+      this.unannouncedBytes = 0;
+      this.onLongWork?.();
+    }
     const memory = Buffer.allocUnsafeSlow(size).buffer;
     for (let stripe = 0; stripe < stripes; stripe++) {
       const from = stripe * STRIPE_BYTES;

@@ -1,6 +1,7 @@
 // Builds the arguments that EXEC submits: the watch list and the queued operations. Session
 // commands (those that act on the connection or the server) run locally and are replaced by their
 // replies. Those that may have an effect are postponed until the transaction has committed.
+import { viewOf } from "../../../base/bytes.ts";
 import { limits } from "../../../base/limits/limits.ts";
 import {
   decodeOperation,
@@ -154,8 +155,11 @@ export function withReplies(session: Session, transaction: OpenTransaction): Pre
     replyBytes += writer.size;
     return writer.take();
   };
+  const replyArgs = argsOf(["", ""]);
   const addReply = (reply: Buffer): void => {
-    encodeOperation(result.operations, rawReplyCommand.id, 0, 0, argsOf(["", reply]));
+    replyArgs.setMemory(reply, viewOf(reply));
+    replyArgs.lengths[1] = reply.length;
+    encodeOperation(result.operations, rawReplyCommand.id, 0, 0, replyArgs);
   };
   for (const [index, entry] of entries.entries()) {
     const at = starts[index]!;
