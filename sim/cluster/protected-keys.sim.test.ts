@@ -40,8 +40,11 @@ test.each([
       await site.advance(20);
       return reply;
     };
-    for (let page = 0; page < 150; page++)
-      expect(await write("SET", `page:${page}`, VALUE, "EX", "3600")).toBe("OK");
+    // Each page has the form and the slot of a lock, and an earlier token.
+    for (let page = 0; page < 150; page++) {
+      const value = `1700000000000 ${VALUE}`;
+      expect(await write("SET", `page:{lock${page}}`, value, "EX", "3600")).toBe("OK");
+    }
     await site.send("SAVE");
     await site.advance(1_000);
     expect(Number(await site.send("DBSIZE"))).toBeLessThan(kept.length + 150);

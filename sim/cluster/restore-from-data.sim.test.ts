@@ -435,7 +435,7 @@ test.each(["none", "all"] as const)(
     node!.kill();
     const { machine, revokedLocks } = await site.salvage([node!]);
     const listed = revokedLocks.map(({ key }) => String(key));
-    expect(listed).toEqual(expect.arrayContaining(Object.keys(tokens)));
+    expect(listed.toSorted()).toEqual(Object.keys(tokens).toSorted());
     for (const [key, token] of Object.entries({ ...tokens, "{d}imported": nowMs })) {
       expect(await site.sendTo(machine, "KV.FENCE", key, String(token))).toMatch(/^LOCK_LOST/);
       const next = await site.sendTo(machine, "KV.LOCK", key, "ben", "60000");

@@ -1,7 +1,7 @@
 // Writes restored shards as the data directories of a cluster with a new identity.
 import { newClusterId } from "../cluster/data-dir/identity.ts";
 import type { Engine } from "../cluster/node-environment.ts";
-import type { PossibleLock } from "../commands/locks/held-locks.ts";
+import type { RevokedLock } from "../commands/locks/held-locks.ts";
 import { DATABASE_COUNT } from "../storage/keyspace.ts";
 import { EMPTY_CONF } from "../raft/conf-change.ts";
 import { SPLIT_TERM } from "../replica/apply/split-state.ts";
@@ -46,8 +46,8 @@ export interface CreatedCluster {
   readonly keys: number;
   /** How many of these keys have already expired. */
   readonly expiredKeys: number;
-  /** The keys that may be locks, whose tokens are no longer valid. Empty with `keepsLocks`. */
-  readonly revokedLocks: readonly PossibleLock[];
+  /** The locks whose tokens are no longer valid. Empty with `keepsLocks`. */
+  readonly revokedLocks: readonly RevokedLock[];
   readonly directories: readonly string[];
 }
 
@@ -62,7 +62,7 @@ export class NewCluster {
   readonly #startedMs: number;
   readonly #snapshots: SnapshotMeta[] = [];
   /** By database and name, because both shards of a migration have the same keys. */
-  readonly #revokedLocks = new Map<string, PossibleLock>();
+  readonly #revokedLocks = new Map<string, RevokedLock>();
   #keys = 0;
   #expiredKeys = 0;
 

@@ -12,7 +12,7 @@ import {
 } from "../cluster/rebalance/shard-plan.ts";
 import { BACKUP_PREFIX } from "../cluster/backup/backup-status-record.ts";
 import { fenceOfClock, raiseFences, readFences, skipLostFences } from "../commands/locks/fences.ts";
-import { type PossibleLock, revokeHeldLocks } from "../commands/locks/held-locks.ts";
+import { type RevokedLock, revokeHeldLocks } from "../commands/locks/held-locks.ts";
 import { readSystemData, systemSetCommand } from "../commands/internal/system.ts";
 import { DATABASE_COUNT, NO_EXPIRY, SYSTEM_DATABASE } from "../storage/keyspace.ts";
 import { SYSTEM_SHARD, versionAbove } from "../storage/ownership.ts";
@@ -55,7 +55,7 @@ export interface RenewalOptions {
 }
 
 /** Changes the state as one more entry would. Returns the locks that it has revoked. */
-export async function renew(state: OfflineShard, renewal: RenewalOptions): Promise<PossibleLock[]> {
+export async function renew(state: OfflineShard, renewal: RenewalOptions): Promise<RevokedLock[]> {
   const { nowMs, expiryShiftMs, reachedMs } = renewal;
   const { applier } = state;
   const { keyspace } = applier;
@@ -88,9 +88,9 @@ export async function renew(state: OfflineShard, renewal: RenewalOptions): Promi
   return revoked;
 }
 
-async function revokeLocks(state: OfflineShard, nowMs: number): Promise<PossibleLock[]> {
+async function revokeLocks(state: OfflineShard, nowMs: number): Promise<RevokedLock[]> {
   const { keyspace } = state.applier;
-  const revoked: PossibleLock[] = [];
+  const revoked: RevokedLock[] = [];
   for (let database = 0; database < DATABASE_COUNT; database++) {
     for (const locks of revokeHeldLocks(keyspace, database, [0, SLOT_COUNT - 1], nowMs)) {
       revoked.push(...locks);

@@ -17,7 +17,8 @@ export interface EmbeddedDatabase extends Database {
    * Like `get`, but synchronous.
    *
    * @throws DbError `WRONGTYPE` if the value is not a string, or `NOT_LEADER` if other nodes have
-   *   joined and this node cannot serve the read locally. Use `get` in that case.
+   *   joined and this node cannot serve the read locally. Use `get` in that case. It throws
+   *   `LOADING` while an unfinished import rejects reads.
    */
   getSync(key: string | Uint8Array): string | null;
   /** Like {@link getSync}, but returns the value as bytes. */
@@ -131,6 +132,8 @@ export class NodeDatabase extends LinkDatabase implements EmbeddedDatabase {
   #keyspace(key: string | Uint8Array): Keyspace {
     const context = this.#node.readContext(key);
     if (context !== null) return context.keyspace;
+    const { readRejection } = this.#node;
+    if (readRejection !== null) throw errorFrom(readRejection);
     throw new DbError(
       "NOT_LEADER",
       "this node cannot serve a synchronous read because it is not the leader. Use get(), " +

@@ -124,10 +124,17 @@ export class NodeLink implements DatabaseLink, ReplyTarget {
     if (this.#closedError !== null) throw this.#closedError;
     const backend = this.#backend;
     const time = backend.leaseReadTime();
-    if (time === null || this.#isRestricted) return null;
+    if (time === null || this.#server.standby !== null || this.readRejection !== null) return null;
     // With a single shard, the backend ignores the arguments, so they need not be encoded.
     const args = backend.isSharded ? this.argumentBuffer.encode(["GET", key]) : this.#emptyArgs;
     return backend.readContext(time, DATABASE, this.#get.data!, args);
+  }
+
+  /** The error for reads while an import has locked the database against them, or null. */
+  get readRejection(): string | null {
+    const guard = this.#server.services.databaseGuard;
+    if (guard?.isActive !== true) return null;
+    return guard.rejectionOfCall(null, DATABASE, "get", false, this.#emptyArgs);
   }
 
   /** Whether replication restricts commands, which only a session enforces. */

@@ -56,6 +56,8 @@ export interface RetryContext {
 export interface ImportContext extends RetryContext {
   /** Replaces `ValueType.copy` for a source in this process, unless it returns false. */
   readonly copyLocal?: (copy: PagedCopy) => Promise<boolean>;
+  /** Whether a key of the source is a lock. Without this, only the form of its value tells. */
+  readonly isLock?: (key: Buffer) => boolean;
   readonly source: ServerLink;
   readonly target: ServerLink;
   /** See {@link ImportPlan.catchUp}. */

@@ -83,6 +83,7 @@ async function copyWhole(
   if (
     !keepsExisting &&
     expireAt !== 0 &&
+    context.isLock?.(key) !== false &&
     (await hasNewerLock(target, key, tokenOfPayload(payload.bytes)))
   ) {
     return { kind: "failed", reason: NEWER_LOCK };

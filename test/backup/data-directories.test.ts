@@ -70,7 +70,7 @@ test("a restore counts and lists the held locks that it revokes", async () => {
   await backUp(lab, server, directory);
   await server.stop();
   const output = await runOk(lab, "restore", directory, "--to", to);
-  expect(output).toMatch(/: 12 possible locks\.\n( {2}lock "lock:\d+"\n){10} {2}and 2 more\n/);
+  expect(output).toMatch(/: 12 locks\.\n( {2}lock "lock:\d+"\n){10} {2}and 2 more\n/);
   const report: unknown = JSON.parse(readFileSync(join(to, "restore-report.json"), "utf8"));
   const locks = expect.arrayContaining(names.map((name) => `"${name}"`));
   expect(report).toMatchObject({ keys: 13, lockCount: 12, locks, isComplete: true });

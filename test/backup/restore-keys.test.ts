@@ -4,6 +4,7 @@ import { readdirSync, statSync } from "node:fs";
 import { join } from "node:path";
 import { setTimeout as pause } from "node:timers/promises";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
+import { MARKS_MAX } from "../../src/commands/locks/lock-marks.ts";
 import { deferExpiry } from "../../src/import/replay/deferred-expiries.ts";
 import { POSITION_KEY } from "../../src/import/replay/lanes.ts";
 import { KvorumServer } from "../support/kvorum-server.ts";
@@ -160,28 +161,30 @@ describe.each(ENGINES)("keys in three shards, with the %s engine", (engine) => {
 });
 
 it.each(["memory", ...repeats("disk")] as const)(
-  "reports possible locks, and restores them only on request, with the %s engine",
+  "tells locks from similar strings, and restores them on request, with the %s engine",
   async (engine) => {
     const server = await KvorumServer.start(lab, { fsync: "no", engine });
     const client = await server.connect();
     const lock = async (key: string, owner: string): Promise<string> =>
       (await client.call("KV.LOCK", key, owner, 600_000)).text;
     const [, released] = [await lock("r:taken", "ann"), await lock("r:free", "ann")];
-    const line = `${Date.now()} a log line, not a lock`;
-    await client.call("SET", "r:log", line, "EX", 600);
+    // This string has the slot and the token of a lock, and its later value has a greater token.
+    const [log, line] = ["r:{r:free}log", `${released} ann`];
+    await client.call("SET", log, line, "EX", 600);
     const directory = lab.freshDirectory("backup");
     await backUp(lab, server, directory);
-    await runCommands(client, "KV.UNLOCK r:taken ann", "KV.UNLOCK r:free ann", "DEL r:log");
+    await runCommands(client, "KV.UNLOCK r:taken ann", "KV.UNLOCK r:free ann");
+    await client.call("SET", log, `${Number(released) + 1} ann`, "EX", 600);
     const current = await lock("r:taken", "bob");
     const flags = ["--prefix", "r:", "-p", server.port, "-y", "--delete"];
     const program = launch(lab, "restore", directory, ...flags, "--json");
-    expect((await program.waitForExit()).code).toBe(2);
+    expect((await program.waitForExit()).code).toBe(0);
     const result = JSON.parse(program.stdout) as { locks: string[] };
     expect(result).toMatchObject({ restored: 1, deleted: 0, expired: 0, failed: [] });
     expect(result.locks.toSorted()).toEqual(['"r:free"', '"r:taken"']);
     expect(await client.send("KV.FENCE", "r:taken", current)).toBe("+OK");
     expect(await client.send("KV.FENCE", "r:free", released)).toMatch(/^-LOCK_LOST/);
-    expect((await client.call("GET", "r:log")).text).toBe(line);
+    expect((await client.call("GET", log)).text).toBe(line);
     await runOk(
       lab,
       "restore",
@@ -197,6 +200,18 @@ it.each(["memory", ...repeats("disk")] as const)(
     await server.stop();
   },
 );
+
+it("exits with 2 if it leaves out a lock that has no mark", async () => {
+  const server = await KvorumServer.start(lab, { fsync: "no" });
+  const locks = Array.from({ length: MARKS_MAX + 1 }, (_, at) => `KV.LOCK {r}${at} ann 600000`);
+  await runCommands(await server.connect(), ...locks);
+  const directory = lab.freshDirectory("backup");
+  await backUp(lab, server, directory);
+  const flags = ["--prefix", "{r}", "-p", server.port, "-y"];
+  const { code, output } = await run(lab, "restore", directory, ...flags);
+  expect([code, output.match(/\S+: it has the form/g)]).toEqual([2, ['"{r}0": it has the form']]);
+  await server.stop();
+});
 
 it("restores the real expiration times from a backup taken during an import", async () => {
   const server = await KvorumServer.start(lab, { fsync: "no" });

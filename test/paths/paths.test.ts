@@ -222,21 +222,7 @@ const PATHS: Record<DataPath, () => Promise<Outcome>> = {
     return { keys, output };
   },
   "restore by prefix": () =>
-    intoTarget(async () => {
-      const { code, output } = await run(
-        lab,
-        "restore",
-        backup,
-        "--prefix",
-        "k:",
-        "-y",
-        "-p",
-        target.port,
-      );
-      // The lock is not restored.
-      expect([code, output]).toEqual([2, expect.stringContaining("--keep-locks")]);
-      return output;
-    }),
+    intoTarget(() => runOk(lab, "restore", backup, "--prefix", "k:", "-y", "-p", target.port)),
   "export and import of the file": () =>
     intoTarget(async () => {
       const file = join(lab.freshDirectory("export"), "dump.rdb");

@@ -40,7 +40,7 @@ const NOT_OBSERVABLE: Partial<Record<EntryFeature, string>> = {
   migrationMarkers: "The markers only order keyspace notifications, which are not stored.",
   lostKeys: "It applies only to a transaction that reads a corrupt value.",
   producerPauses: "No release before it writes a pause, so their entries find none to ignore.",
-  revokedLocks: "No release before it revokes a token, and only eviction notices a recorded one.",
+  revokedLocks: "No release before it revokes a token, and no command notices a mark.",
 };
 
 interface Archive {

@@ -6,7 +6,7 @@ import type { ClientAddress } from "../../client/resp-client.ts";
 import type { SlotRange } from "../../cluster/rebalance/shard-plan.ts";
 import { viewOf } from "../../base/bytes.ts";
 import type { ShardKeyspace } from "../../storage/shard-keyspace.ts";
-import { mayBeLock } from "../../commands/locks/held-locks.ts";
+import { type LockKind, lockKindOf } from "../../commands/locks/held-locks.ts";
 import { DATABASE_COUNT, NO_EXPIRY } from "../../storage/keyspace.ts";
 import type { ReplyValue } from "../../resp/reply-reader.ts";
 import type { LocalClient } from "../../server/local-client.ts";
@@ -31,7 +31,7 @@ export interface KeyRestoreOptions {
   readonly slots: readonly SlotRange[] | null;
   /** If true, keys that exist in the cluster are not overwritten. */
   readonly keepsExisting: boolean;
-  /** If true, keys that may be locks are restored too. */
+  /** If true, locks are restored too. */
   readonly keepsLocks: boolean;
   readonly target: ClientAddress;
   /** Called with the reason while the restore is blocked. */
@@ -78,7 +78,8 @@ export class KeyRestorer {
   readonly #expiring = new Map<string, number>();
   /** The Latin-1 names of the keys that only the cluster has. SCAN may return a key twice. */
   readonly #newer = new Set<string>();
-  readonly #lockNames = new Set<string>();
+  /** The locks at the recovery point, by Latin-1 key name. */
+  readonly #locks = new Map<string, LockKind>();
   readonly #filter: KeyPredicate = ({ keyspace }, ref) => this.#isSelected(keyOf(keyspace, ref));
 
   constructor(options: KeyRestoreOptions, database: number) {
@@ -86,12 +87,10 @@ export class KeyRestorer {
     this.database = database;
   }
 
-  /**
-   * The keys that may have been held locks at the recovery point. They are not restored,
-   * because that would make their fencing tokens valid again.
-   */
-  get locks(): Buffer[] {
-    return [...this.#lockNames].map((name) => Buffer.from(name, "latin1"));
+  /** The locks that are not restored, because their fencing tokens would become valid again. */
+  get omittedLocks(): { readonly key: Buffer; readonly kind: LockKind }[] {
+    if (this.#options.keepsLocks) return [];
+    return [...this.#locks].map(([name, kind]) => ({ key: Buffer.from(name, "latin1"), kind }));
   }
 
   /**
@@ -109,9 +108,9 @@ export class KeyRestorer {
     await tempDb.walk(this.database, this.#filter, ({ state, keys }) => {
       for (const key of keys) {
         const name = key.toString("latin1");
-        const expires = missing.delete(name);
-        if (expires && this.#isOmittedLock(state.keyspace, key)) this.#lockNames.add(name);
-        else counts.past++;
+        const kind = missing.delete(name) ? this.#lockKindOf(state.keyspace, key) : null;
+        if (kind !== null) this.#locks.set(name, kind);
+        if (!this.#isOmitted(name)) counts.past++;
       }
     });
     // `missing` has the keys with a TTL that the restored backup no longer contains. Those that
@@ -126,7 +125,7 @@ export class KeyRestorer {
         const found = await Promise.all(keys.map((key) => context.source.call("EXISTS", key)));
         for (const [at, key] of keys.entries()) {
           const name = key.toString("latin1");
-          if (this.#lockNames.has(name) || !this.#isSelected(key)) continue;
+          if (this.#isOmitted(name) || !this.#isSelected(key)) continue;
           if (numberOf(found[at]) === 1) counts.present++;
           // A key that has expired in the backup but exists in the cluster had its TTL extended, so
           // it is not a newer key.
@@ -137,10 +136,13 @@ export class KeyRestorer {
     counts.newer = this.#newer.size;
   }
 
-  #isOmittedLock(keyspace: ShardKeyspace, key: Buffer): boolean {
-    if (this.#options.keepsLocks) return false;
+  #lockKindOf(keyspace: ShardKeyspace, key: Buffer): LockKind | null {
     const ref = keyspace.peekKey(this.database, viewOf(key), 0, key.length);
-    return ref !== 0 && mayBeLock(keyspace, this.database, ref);
+    return ref === 0 ? null : lockKindOf(keyspace, this.database, ref);
+  }
+
+  #isOmitted(name: string): boolean {
+    return !this.#options.keepsLocks && this.#locks.has(name);
   }
 
   /** Copies the keys. @param onRejected Called for each key that the cluster rejects. */
@@ -167,7 +169,7 @@ export class KeyRestorer {
         onBatch();
       };
       await tempDb.walk(this.database, this.#filter, async ({ keys }) => {
-        const data = keys.filter((key) => !this.#lockNames.has(key.toString("latin1")));
+        const data = keys.filter((key) => !this.#isOmitted(key.toString("latin1")));
         if (waiting.push(...data) >= PAGE_KEYS) await copyWaiting();
       });
       await copyWaiting();
@@ -213,6 +215,7 @@ export class KeyRestorer {
       await source.call("SELECT", String(this.database));
       await use({
         ...this.#contextOf(source, target),
+        isLock: (key) => this.#locks.has(key.toString("latin1")),
         copyLocal: async (copy) =>
           copySequence(await tempDb.keyspaceOf(copy.key), this.database, copy),
       });

@@ -31,8 +31,11 @@ export interface RestoreKeysFlags extends BackupStoreFlags, ConnectFlags, Confir
 }
 
 const EXPIRIES_HINT = "--expiries moved gives keys the TTL that they had at the recovery point";
-const FENCING_TOKEN_REASON =
-  "its old fencing token would become valid again. If it is no lock, add --keep-locks";
+const LOCK_REASONS = {
+  lock: "its old fencing token would become valid again",
+  unmarked:
+    "it has the form of a lock, and the backup has no mark for it. If it is no lock, add --keep-locks",
+};
 
 /**
  * Shows the effect, prompts for confirmation, and restores the keys that start with `prefix`.
@@ -77,8 +80,8 @@ export async function restoreKeys(
   return withWorkDirectory(flags.work, (work) =>
     TemporaryDatabase.with(backupDir, { ...options, directory: work }, progress, async (tempDb) => {
       if (!(await confirmAndRestore(tempDb, [...restorers.values()], job, flags))) return 1;
-      const omitsLocks = [...restorers.values()].some(({ locks }) => locks.length > 0);
-      return tempDb.isComplete && !omitsLocks ? 0 : EXIT_INCOMPLETE;
+      const locks = [...restorers.values()].flatMap(({ omittedLocks }) => omittedLocks);
+      return tempDb.isComplete && locks.every(({ kind }) => kind === "lock") ? 0 : EXIT_INCOMPLETE;
     }),
   ).finally(() => progress.end());
 }
@@ -121,7 +124,10 @@ async function confirmAndRestore(
   progress.end();
   const [found, time] = [sumOf(restorers), timeText(tempDb.timeMs)];
   const which = selectionText(prefix, flags);
-  const locks = restorers.flatMap((each) => each.locks.map((key) => keyText(each.database, key)));
+  const omitted = restorers.flatMap(({ database, omittedLocks }) =>
+    omittedLocks.map(({ key, kind }) => ({ name: keyText(database, key), kind })),
+  );
+  const locks = omitted.map(({ name }) => name);
   if (found.past === 0 && locks.length === 0 && !(flags.delete && found.newer > 0)) {
     if (found.expired === 0)
       throw new DbError("NO_KEYS", `the backup has no keys${which} at ${time}`);
@@ -134,7 +140,7 @@ async function confirmAndRestore(
   const over = `${countText(found.present)} of them ${outcome}`;
   const newer = flags.delete ? found.newer : 0;
   const rest = unrestoredLines({ ...found, deleted: newer }, flags);
-  if (locks.length > 0) rest.push(`${keysText(locks.length)} with a possible lock: not restored`);
+  if (locks.length > 0) rest.push(`${keysText(locks.length)} with a held lock: not restored`);
   const effect = [`${back}, ${over}`, ...rest].join("; ");
   if (!(await confirm(effect, flags))) return true;
   const failed = await applyRestore(tempDb, restorers, progress, flags);
@@ -144,7 +150,7 @@ async function confirmAndRestore(
     `restored ${keysText(restored)}${which} as of ${time}`,
     ...(flags.keep ? [`${keysText(kept)} already in the cluster: not overwritten`] : []),
     ...unrestoredLines(done, flags),
-    ...locks.map((each) => `lock not restored: ${each}: ${FENCING_TOKEN_REASON}`),
+    ...omitted.map(({ name, kind }) => `lock not restored: ${name}: ${LOCK_REASONS[kind]}`),
     ...failed.map((each) => `not restored: ${each}`),
   ];
   const result = { restored, kept, deleted, stayed: done.newer - deleted, expired, failed, locks };

@@ -8,7 +8,7 @@ import type { IncompleteTransaction, TransactionPart } from "../../backup/salvag
 import { newestCompleteRecoveryPoint, timeText } from "../../backup/restore-chain.ts";
 import { viewOf } from "../../base/bytes.ts";
 import type { SlotRange } from "../../cluster/rebalance/shard-plan.ts";
-import type { PossibleLock } from "../../commands/locks/held-locks.ts";
+import type { RevokedLock } from "../../commands/locks/held-locks.ts";
 import { DATABASE_COUNT, RecordType } from "../../storage/keyspace.ts";
 import type { ShardState } from "../../replica/apply/applier.ts";
 import { keyText as keyTextIn } from "../../import/context.ts";
@@ -100,7 +100,7 @@ export function restoreResultJson(restored: RestoreResult | SalvageResult): obje
 /** Returns lines that list the held locks whose tokens were revoked. */
 export function lockLines({ revokedLocks }: RestoreResult): string[] {
   if (revokedLocks.length === 0) return [];
-  const count = counted(revokedLocks.length, "possible lock");
+  const count = counted(revokedLocks.length, "lock");
   return [
     `Restored unchanged, but without a valid fencing token: ${count}.`,
     ...shortened(revokedLocks, (lock) => `lock ${lockText(lock)}`).map((text) => `  ${text}`),
@@ -108,7 +108,7 @@ export function lockLines({ revokedLocks }: RestoreResult): string[] {
   ];
 }
 
-function lockText({ database, key }: PossibleLock): string {
+function lockText({ database, key }: RevokedLock): string {
   return keyTextIn(database, key);
 }
 

@@ -20,8 +20,8 @@ const ALTERNATIVES: ReadonlyMap<string, string> = new Map(
     [USE_SUBSCRIBE]: "PSUBSCRIBE,PUNSUBSCRIBE,SUBSCRIBE,UNSUBSCRIBE",
     [USE_OPTION]: "AUTH,CLIENT CACHING,CLIENT TRACKING,KV.CONSISTENCY,READONLY,READWRITE,SELECT",
     [USE_CLIENT]:
-      "CLIENT REPLY,CLIENT SETINFO,HELLO,MONITOR,PSYNC,QUIT,REPLCONF,RESET,SSUBSCRIBE," +
-      "SUNSUBSCRIBE,SYNC",
+      "CLIENT REPLY,CLIENT SETINFO,HELLO,KV.IMPORT READ,KV.IMPORT WRITE,MONITOR,PSYNC,QUIT," +
+      "REPLCONF,RESET,SSUBSCRIBE,SUNSUBSCRIBE,SYNC",
   }).flatMap(([advice, names]) => names.split(",").map((name) => [name, advice] as const)),
 );
 
@@ -47,7 +47,8 @@ function requireShareable(command: Command): void {
   const name = nameOf(given);
   // Inside MULTI, this form of EXEC would end the transaction.
   const isExec = name === "KV.ONCE" && nameOf(command[2]) === "EXEC";
-  const whole = name === "CLIENT" ? `CLIENT ${nameOf(first)}` : isExec ? "EXEC" : name;
+  const isContainer = name === "CLIENT" || name === "KV.IMPORT";
+  const whole = isContainer ? `${name} ${nameOf(first)}` : isExec ? "EXEC" : name;
   const advice = ALTERNATIVES.get(whole);
   if (advice === undefined || (name === "KV.CONSISTENCY" && first === undefined)) return;
   throw new DbError(

@@ -28,13 +28,18 @@ interface LockAhead {
   readonly fence: number;
 }
 
-/** Stored as `last` (f64), then the token (f64), key length (u16) and key of each lock ahead. */
+/**
+ * Stored as `last` (f64), then the token (f64), key length (u16) and key of each lock ahead. If
+ * there are `marks`, the token 0 and these bytes follow.
+ */
 export interface SlotFences {
   /**
    * The last token that the slot's locks share, except those in `ahead`. 0 before the first lock.
    */
   readonly last: number;
   readonly ahead: readonly LockAhead[];
+  /** See `lock-marks.ts`. Absent until the slot's first lock at feature level 16. */
+  readonly marks?: Uint8Array;
 }
 
 function nameOf(slot: number): Uint8Array {
@@ -124,12 +129,15 @@ function readRecord(keyspace: Keyspace, name: Uint8Array): SlotFences {
   const [bytes, view] = [keyspace.bytesOf(ref), keyspace.viewOf(ref)];
   const start = keyspace.valueOffsetOf(ref);
   const end = start + keyspace.valueLengthOf(ref);
+  const last = view.getFloat64(start, true);
   for (let at = start + FENCE_BYTES; at < end;) {
+    const fence = view.getFloat64(at, true);
+    if (fence === 0) return { last, ahead, marks: bytes.subarray(at + FENCE_BYTES, end) };
     const next = at + HEAD_BYTES + view.getUint16(at + FENCE_BYTES, true);
-    ahead.push({ fence: view.getFloat64(at, true), key: bytes.subarray(at + HEAD_BYTES, next) });
+    ahead.push({ fence, key: bytes.subarray(at + HEAD_BYTES, next) });
     at = next;
   }
-  return { last: view.getFloat64(start, true), ahead };
+  return { last, ahead };
 }
 
 /** Returns the last token that applies to the lock `key`. Its next token must be greater. */
@@ -139,9 +147,12 @@ export function lastFenceOf({ last, ahead }: SlotFences, key: Uint8Array): numbe
 
 /** Raises a slot's shared `last` token to at least `fence`. */
 export function raiseFences(context: CommandContext, slot: number, fence: number): void {
-  const { last, ahead } = readFences(context, slot);
-  if (fence <= last) return;
-  writeFences(context, slot, { last: fence, ahead: ahead.filter((lock) => lock.fence > fence) });
+  const before = readFences(context, slot);
+  if (fence > before.last) writeFences(context, slot, withLast(before, fence));
+}
+
+function withLast(fences: SlotFences, last: number): SlotFences {
+  return { ...fences, last, ahead: fences.ahead.filter(({ fence }) => fence > last) };
 }
 
 /**
@@ -169,9 +180,8 @@ export function skipLostFences(
   const skipped = (fence: number): number => (fence > clock ? fence + gap : fence);
   const before = readFences(context, slot);
   if (before.last <= clock && before.ahead.every(({ fence }) => fence <= clock)) return;
-  const last = skipped(before.last);
   const ahead = before.ahead.map(({ key, fence }) => ({ key, fence: skipped(fence) }));
-  writeFences(context, slot, { last, ahead: ahead.filter(({ fence }) => fence > last) });
+  writeFences(context, slot, withLast({ ...before, ahead }, skipped(before.last)));
 }
 
 /**
@@ -179,40 +189,42 @@ export function skipLostFences(
  * ahead is recorded for its lock only, because other users' locks share the slot. If that list is
  * full (`fencesAheadBytesMax`), the token is not recorded and survives only in the counter key.
  */
-export function recordFence(
-  context: CommandContext,
-  slot: number,
-  { last, ahead }: SlotFences,
-  key: Uint8Array,
-  fence: number,
-): void {
+export function recordFence(context: CommandContext, key: Uint8Array, fence: number): void {
+  const slot = slotOfKey(key);
+  const before = readFences(context, slot);
+  const { last, ahead } = before;
   const sharedMax = Math.max(last + 1, context.nowMs + limits.fenceLeadMsMax);
   if (fence <= sharedMax || !entrySupports(context.semantics, "redis8")) {
-    writeFences(context, slot, { last: fence, ahead: ahead.filter((lock) => lock.fence > fence) });
+    writeFences(context, slot, withLast(before, fence));
     return;
   }
   const locks = [...ahead.filter((lock) => Buffer.compare(lock.key, key) !== 0), { key, fence }];
   if (bytesOf(locks) > limits.fencesAheadBytesMax) return;
-  writeFences(context, slot, { last, ahead: locks });
+  writeFences(context, slot, { ...before, ahead: locks });
 }
 
 function bytesOf(locks: readonly LockAhead[]): number {
   return locks.reduce((sum, { key }) => sum + HEAD_BYTES + key.length, 0);
 }
 
-function writeFences(
+/** Replaces the record of a slot. */
+export function writeFences(
   { keyspace }: Pick<CommandContext, "keyspace">,
   slot: number,
   fences: SlotFences,
-  name = nameOf(slot),
+  name: Uint8Array = nameOf(slot),
 ): void {
-  const value = Buffer.allocUnsafe(FENCE_BYTES + bytesOf(fences.ahead));
+  const { marks } = fences;
+  const marksBytes = marks === undefined ? 0 : FENCE_BYTES + marks.length;
+  const value = Buffer.allocUnsafe(FENCE_BYTES + bytesOf(fences.ahead) + marksBytes);
   let end = value.writeDoubleLE(fences.last);
   for (const { key, fence } of fences.ahead) {
     end = value.writeUInt16LE(key.length, value.writeDoubleLE(fence, end));
     value.set(key, end);
     end += key.length;
   }
+  if (marks !== undefined) value.set(marks, value.writeDoubleLE(0, end));
+  end += marksBytes;
   const [view, valueView, { length }] = [viewOf(name), viewOf(value), name];
   keyspace.putString(SYSTEM_DATABASE, name, view, 0, length, value, valueView, 0, end, NO_EXPIRY);
   putPointer(keyspace, pointerOf(slot, name), NO_EXPIRY);

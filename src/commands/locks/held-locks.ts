@@ -1,6 +1,5 @@
-// A lock has no type of its own, so an ordinary string can look like one. This file finds the keys
-// that may be locks, for actions that do not harm such a string: eviction keeps them, and a
-// recovery revokes their tokens. See docs/internals/restore-from-data-directories.md.
+// Tells locks from ordinary strings of the same form, for eviction and for restores, and revokes
+// the tokens of recovered locks. See docs/internals/restore-from-data-directories.md.
 import { viewOf } from "../../base/bytes.ts";
 import { slotOf, slotOfKey } from "../../base/slot.ts";
 import { bodyOf, keyOf, unlessCorrupt } from "../../storage/disk/value-log.ts";
@@ -8,6 +7,7 @@ import { NO_EXPIRY, RecordType, type Ref } from "../../storage/keyspace.ts";
 import type { ShardKeyspace } from "../../storage/shard-keyspace.ts";
 import { parseSafeInteger } from "../integers.ts";
 import { issuedFences, lastFenceOf, revokeFence } from "./fences.ts";
+import { marksOf } from "./lock-marks.ts";
 
 /** A token is at least the Unix time in milliseconds, and less than 2^53. */
 const TOKEN = /^[1-9]\d{12,15} /;
@@ -19,8 +19,11 @@ const COUNTER_SUFFIX = Buffer.from(":fence");
 /** The number of keys that are scanned between yields. All their values may be read from disk. */
 const STEP_KEYS = 256;
 
-/** A key for which {@link mayBeLock} is true. */
-export interface PossibleLock {
+/** `unmarked` is a string that has the form of a lock, and a token for which marks are missing. */
+export type LockKind = "lock" | "unmarked";
+
+/** A key whose fencing token a recovery has revoked. */
+export interface RevokedLock {
   readonly database: number;
   readonly key: Buffer;
 }
@@ -33,19 +36,23 @@ export function tokenOf(value: Uint8Array): number {
 }
 
 /**
- * Whether a record has the form of a lock, with a token that its slot or its counter has reached.
- * All references to client keys stay valid.
+ * Returns null unless a record is or may be a lock. All references to client keys stay valid.
  *
  * @throws DbError `VALUE_CORRUPT`
  */
-export function mayBeLock(keyspace: ShardKeyspace, database: number, ref: Ref): boolean {
-  if (!isExpiringString(keyspace, ref)) return false;
+export function lockKindOf(keyspace: ShardKeyspace, database: number, ref: Ref): LockKind | null {
+  if (!isExpiringString(keyspace, ref)) return null;
   const { arena } = keyspace.store;
   // Do the cheaper check first, so that a cache without locks reads no values from disk.
-  if (!arena.isCold(ref) && tokenOf(valueOf(keyspace, ref)) === 0) return false;
-  const issued = lastIssuedFor(keyspace, database, keyOf(arena, ref));
-  const token = issued === 0 ? 0 : tokenOf(valueOf(keyspace, ref));
-  return token > 0 && token <= issued;
+  if (!arena.isCold(ref) && tokenOf(valueOf(keyspace, ref)) === 0) return null;
+  const key = keyOf(arena, ref);
+  const { marked, unmarked } = marksOf(keyspace, key);
+  const counted = counterOf(keyspace, database, key);
+  const token =
+    marked.length > 0 || unmarked > 0 || counted > 0 ? tokenOf(valueOf(keyspace, ref)) : 0;
+  if (token === 0) return null;
+  if (marked.includes(token) || token <= counted) return "lock";
+  return token <= unmarked ? "unmarked" : null;
 }
 
 /**
@@ -69,7 +76,7 @@ export function* revokeHeldLocks(
   database: number,
   [firstSlot, lastSlot]: readonly [number, number],
   nowMs: number,
-): Generator<PossibleLock[]> {
+): Generator<RevokedLock[]> {
   if (keyspace.sizeWithExpiry(database) === 0) return;
   for (const from = { slot: firstSlot, hash: 0 }; from.slot <= lastSlot;) {
     const found: { key: Buffer; token: number }[] = [];
@@ -84,12 +91,16 @@ export function* revokeHeldLocks(
       return ++seen < STEP_KEYS;
     };
     keyspace.walk(database, from, visit, true);
-    const locks: PossibleLock[] = [];
+    const locks: RevokedLock[] = [];
     for (const { key, token } of found) {
-      const isIssued = token <= (unlessCorrupt(() => lastIssuedFor(keyspace, database, key)) ?? 0);
-      if (isIssued) locks.push({ database, key });
-      // Another cluster may have issued the token of an imported lock.
-      if (isIssued || token <= nowMs) revokeFence(keyspace, key, token, nowMs);
+      const kind = unlessCorrupt(() =>
+        lockKindOf(keyspace, database, keyspace.peekKey(database, viewOf(key), 0, key.length)),
+      );
+      if (kind !== null) locks.push({ database, key });
+      // Only lock commands notice a revocation, so it can include copied locks, which have no mark.
+      const issued = lastFenceOf(issuedFences(keyspace, slotOfKey(key)), key);
+      if (kind !== null || token <= Math.max(issued, nowMs))
+        revokeFence(keyspace, key, token, nowMs);
     }
     yield locks;
   }
@@ -99,13 +110,12 @@ function isExpiringString(keyspace: ShardKeyspace, ref: Ref): boolean {
   return keyspace.expireAtOf(ref) !== NO_EXPIRY && keyspace.typeOf(ref) === RecordType.string;
 }
 
-/** Earlier releases of the library record their tokens only in the counter. */
-function lastIssuedFor(keyspace: ShardKeyspace, database: number, key: Uint8Array): number {
-  const last = lastFenceOf(issuedFences(keyspace, slotOfKey(key)), key);
-  if (key.at(-1) !== RIGHT_BRACE) return last;
+/** The counter of a library's lock also serves as a mark, and is copied with the data. */
+function counterOf(keyspace: ShardKeyspace, database: number, key: Uint8Array): number {
+  if (key.at(-1) !== RIGHT_BRACE) return 0;
   const counter = Buffer.concat([key, COUNTER_SUFFIX]);
   const ref = keyspace.peekKey(database, viewOf(counter), 0, counter.length);
-  return ref === 0 ? last : Math.max(last, numberIn(keyspace, ref));
+  return ref === 0 ? 0 : numberIn(keyspace, ref);
 }
 
 /** Returns 0 unless the record is a string with an integer. */

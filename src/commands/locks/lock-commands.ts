@@ -1,9 +1,8 @@
 // The commands for locks with a lease and a fencing token. A held lock is an expiring string with
 // the token, a space and the owner. Earlier releases of the Node.js library write the same format.
 import { equalBytes, viewOf } from "../../base/bytes.ts";
-import { commandSupports } from "../../base/features.ts";
 import { limits } from "../../base/limits/limits.ts";
-import { slotOf, slotOfKey } from "../../base/slot.ts";
+import { slotOf } from "../../base/slot.ts";
 import { type Keyspace, NO_EXPIRY, RecordType, type Ref } from "../../storage/keyspace.ts";
 import type { Args } from "../../resp/args.ts";
 import type { ReplyWriter } from "../../resp/reply-writer.ts";
@@ -23,8 +22,9 @@ import { NOT_AN_INTEGER, SYNTAX_ERROR } from "../errors.ts";
 import { parseSafeInteger } from "../integers.ts";
 import { errorFor } from "../../old-data/commands/error-texts.ts";
 import { BAD_COUNTER, BAD_WAIT, LOCK_LOST } from "../reworded-errors.ts";
-import { lastFenceOf, raiseFences, readFences, recordFence, revokedFenceOf } from "./fences.ts";
+import { lastFenceOf, readFences, recordFence, revokedFenceOf } from "./fences.ts";
 import { tokenOf } from "./held-locks.ts";
+import { markLock } from "./lock-marks.ts";
 
 const BAD_LEASE = "ERR the lease must be a number of milliseconds above 0";
 
@@ -186,8 +186,7 @@ export function acquireLock(
   }
   const counted = readCounter();
   const slot = slotOf(args.view, args.offset(KEY), args.length(KEY));
-  const fences = readFences(context, slot);
-  const lastIssued = Math.max(lastFenceOf(fences, args.bytesAt(KEY)), revoked);
+  const lastIssued = Math.max(lastFenceOf(readFences(context, slot), args.bytesAt(KEY)), revoked);
   if (!(counted >= 0 && counted <= Math.max(COUNTER_MAX, lastIssued))) {
     reply.error(errorFor(context, BAD_COUNTER));
     return 0;
@@ -195,7 +194,8 @@ export function acquireLock(
   // Use the time if possible, so that tokens also increase in a restored cluster or a promoted
   // standby.
   const fence = held > 0 ? held : Math.max(lastIssued + 1, counted + 1, context.nowMs);
-  if (held === 0) recordFence(context, slot, fences, args.bytesAt(KEY), fence);
+  markLock(context, args.bytesAt(KEY), fence, leaseEnd(context, args));
+  if (held === 0) recordFence(context, args.bytesAt(KEY), fence);
   const holder = Buffer.concat([Buffer.from(`${fence} `), args.bytesAt(OWNER)]);
   store(context, args, KEY, holder, leaseEnd(context, args));
   reply.integer(fence);
@@ -212,18 +212,20 @@ function renew(context: CommandContext, args: Args, reply: ReplyWriter): void {
   const fence = ownFence(context.keyspace, ref, args);
   if (fence > 0) setKeyExpiry(context, args, leaseEnd(context, args));
   context.events?.modified(KEY);
-  // Eviction recognizes a lock by its slot's tokens, which an import or a standby does not copy.
-  if (fence > 0 && fence <= context.nowMs && commandSupports(context, "revokedLocks"))
-    raiseFences(context, slotOfKey(args.bytesAt(KEY)), fence);
+  // A lock that an import or a standby has copied gets its first mark here.
+  if (fence > 0) markLock(context, args.bytesAt(KEY), fence, leaseEnd(context, args));
   reply.integer(fence > 0 ? 1 : 0);
 }
 
 function unlock(context: CommandContext, args: Args, reply: ReplyWriter): void {
   const ref = findLock(context, args, findKey);
   if (rejectWrongType(context, ref, reply)) return;
-  const isOwn = ownFence(context.keyspace, ref, args) > 0;
-  if (isOwn) deleteKey(context, args, KEY);
-  reply.integer(isOwn ? 1 : 0);
+  const fence = ownFence(context.keyspace, ref, args);
+  if (fence > 0) {
+    deleteKey(context, args, KEY);
+    markLock(context, args.bytesAt(KEY), fence, 0);
+  }
+  reply.integer(fence > 0 ? 1 : 0);
 }
 
 function requireFence(context: CommandContext, args: Args, reply: ReplyWriter): void {

@@ -1,20 +1,30 @@
 // Tests the lock commands on one keyspace, with examples and against a model.
 import { expect, test } from "vitest";
+import { viewOf } from "../../base/bytes.ts";
 import { limits } from "../../base/limits/limits.ts";
 import { slotOfKey } from "../../base/slot.ts";
+import { SYSTEM_DATABASE } from "../../storage/keyspace.ts";
 import { same } from "../../storage/testing/same.ts";
 import { SimRandom } from "../../platform/simulated/sim-random.ts";
 import { SEMANTICS_OF } from "../../base/features.ts";
 import { argsOf, CommandTester, blockingSpecOf } from "../testing/command-tester.ts";
 import { ErrorText } from "../testing/reply-recorder.ts";
 import { readFences, revokeFence } from "./fences.ts";
+import { lockKindOf } from "./held-locks.ts";
 import { lockCommands } from "./lock-commands.ts";
+import { MARKS_MAX, marksOf } from "./lock-marks.ts";
 import { counts } from "../../../test/support/scale.ts";
 
 const COMMANDS = counts.lockModelCommands;
 
 function errorOf(reply: unknown): string {
   return reply instanceof ErrorText ? reply.error : "no error";
+}
+
+function kindsOf({ keyspace }: CommandTester, ...keys: string[]): unknown[] {
+  return keys.map((key) =>
+    lockKindOf(keyspace, 0, keyspace.peekKey(0, viewOf(Buffer.from(key)), 0, key.length)),
+  );
 }
 
 test("a lock has one owner until its lease ends, and that owner can acquire it again", () => {
@@ -58,12 +68,52 @@ test("a revoked lock is free, and only its own tokens exceed one that was far ah
   expect(tester.run("kv.lock", "{a}other", "ben", 100)).toBe(nowMs);
 });
 
-test("renewing an imported lock records its token, by which eviction recognizes it", () => {
+test("a string is a lock only from its acquisition or renewal until its release", () => {
   const tester = new CommandTester();
-  const fence = tester.context.nowMs - 5;
-  tester.run("set", "k", `${fence} ann`, "PX", 100);
-  expect(tester.run("kv.renew", "k", "ann", 100)).toBe(1);
-  expect(readFences(tester.context, slotOfKey(Buffer.from("k"))).last).toBe(fence);
+  const value = `${String(tester.run("kv.lock", "{a}lock", "ann", 100))} ann`;
+  tester.run("set", "{a}copy", value, "PX", 100);
+  expect(kindsOf(tester, "{a}lock", "{a}copy")).toEqual(["lock", null]);
+  tester.run("kv.renew", "{a}copy", "ann", 100);
+  tester.run("kv.unlock", "{a}lock", "ann");
+  tester.run("set", "{a}lock", value, "PX", 100);
+  expect(kindsOf(tester, "{a}lock", "{a}copy")).toEqual([null, "lock"]);
+});
+
+test("a mark lasts as long as the renewed lease", () => {
+  const tester = new CommandTester();
+  for (const key of ["{a}renewed", "{a}expired"]) tester.run("kv.lock", key, "ann", 100);
+  tester.run("kv.renew", "{a}renewed", "ann", 200);
+  tester.advance(199);
+  tester.run("kv.lock", "{a}other", "ann", 100);
+  expect(kindsOf(tester, "{a}renewed")).toEqual(["lock"]);
+  expect(marksOf(tester.keyspace, Buffer.from("{a}expired"))).toEqual({ marked: [], unmarked: 0 });
+});
+
+test("only tokens of release 0.6.0, or of a slot with too many locks, need no mark", () => {
+  const tester = new CommandTester();
+  tester.context.semantics = SEMANTICS_OF.watchedExpiries;
+  tester.run("kv.lock", "{a}old", "ann", 100);
+  expect(kindsOf(tester, "{a}old")).toEqual(["unmarked"]);
+  tester.context.semantics = SEMANTICS_OF.revokedLocks;
+  const fences = Array.from({ length: MARKS_MAX + 1 }, (_, at) =>
+    tester.run("kv.lock", `{a}${at}`, "ann", 100),
+  );
+  tester.run("set", "{a}text", `${String(fences[1])} ann`, "PX", 100);
+  const kinds = kindsOf(tester, "{a}old", "{a}0", "{a}1", "{a}text");
+  expect(kinds).toEqual(["unmarked", "unmarked", "lock", null]);
+});
+
+test("the record of a slot keeps its format", () => {
+  const tester = new CommandTester();
+  const { keyspace } = tester;
+  tester.advance(2 ** 41 - tester.context.nowMs);
+  tester.run("kv.lock", "k", "ann", 2 ** 41);
+  const name = Buffer.from("fence:7629");
+  const ref = keyspace.peek(SYSTEM_DATABASE, viewOf(name), 0, name.length);
+  const at = keyspace.valueOffsetOf(ref);
+  const record = Buffer.from(keyspace.bytesOf(ref).subarray(at, at + keyspace.valueLengthOf(ref)));
+  const [zero, token, end] = ["0000000000000000", "0000000000008042", "0000000000009042"];
+  expect(record.toString("hex")).toBe(`${token}${zero}${zero}${token}5d576208${end}`);
 });
 
 test("a string of another form counts as a lock with an unknown owner", () => {
@@ -136,7 +186,7 @@ test("a lock is no longer stored separately once the clock has passed its token"
   tester.advance(6_000);
   tester.run("kv.lock", "{a}2", "ben", 100);
   const fences = readFences(tester.context, slotOfKey(Buffer.from("a")));
-  expect(fences).toEqual({ last: tester.context.nowMs, ahead: [] });
+  expect(fences).toMatchObject({ last: tester.context.nowMs, ahead: [] });
 });
 
 test("in log entries of release 0.3.0, the highest counter raises its whole slot", () => {

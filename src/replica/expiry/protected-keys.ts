@@ -1,5 +1,5 @@
 // The keys that eviction never deletes: held locks, and the keys of the library's queues.
-import { isNeededCounter, mayBeLock } from "../../commands/locks/held-locks.ts";
+import { isNeededCounter, lockKindOf } from "../../commands/locks/held-locks.ts";
 import { keyOf, unlessCorrupt } from "../../storage/disk/value-log.ts";
 import { RecordType, type Ref } from "../../storage/keyspace.ts";
 import type { ShardKeyspace } from "../../storage/shard-keyspace.ts";
@@ -13,7 +13,7 @@ export function isProtected(keyspace: ShardKeyspace, database: number, ref: Ref)
   const type = keyspace.typeOf(ref);
   if (type === RecordType.string) {
     const isForLock = (): boolean =>
-      mayBeLock(keyspace, database, ref) || isNeededCounter(keyspace, database, ref);
+      lockKindOf(keyspace, database, ref) !== null || isNeededCounter(keyspace, database, ref);
     // A corrupt value may be a lock, and may still be repaired.
     return unlessCorrupt(isForLock) ?? true;
   }

@@ -46,10 +46,10 @@ export interface ScriptServices {
   /**
    * Returns the error if a call uses a database that clients may not use now, or null.
    *
-   * @param firstDatabase The database in which the script has started.
+   * @param firstDatabase The database in which the script has started, or null outside of one.
    */
   rejectionOfCall(
-    firstDatabase: number,
+    firstDatabase: number | null,
     database: number,
     name: string,
     isWrite: boolean,

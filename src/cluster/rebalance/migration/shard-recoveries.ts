@@ -4,7 +4,7 @@
 import { DbError } from "../../../base/errors.ts";
 import { failpoints } from "../../../base/failpoints.ts";
 import { limits } from "../../../base/limits/limits.ts";
-import type { PossibleLock } from "../../../commands/locks/held-locks.ts";
+import type { RevokedLock } from "../../../commands/locks/held-locks.ts";
 import {
   abandonArguments,
   abandonShardsCommand,
@@ -142,7 +142,7 @@ export class ShardRecoveries {
     const { shard, successor, targets = [] } = recovery;
     // Wait until the replica has been taken out of service.
     if ([shard, ...targets].some((id) => shards.has(id)) || shardSet.isChanging) return;
-    let revoked: PossibleLock[] = [];
+    let revoked: RevokedLock[] = [];
     try {
       const survivor = this.#survivorOf(recovery);
       if (survivor === null) return;
@@ -174,7 +174,7 @@ export class ShardRecoveries {
   }
 
   /** Logs the revoked locks in one line, because the server log suppresses repeated messages. */
-  #reportLocks(shard: number, locks: readonly PossibleLock[]): void {
+  #reportLocks(shard: number, locks: readonly RevokedLock[]): void {
     if (locks.length === 0) return;
     const names = locks.slice(0, LOGGED_LOCKS_MAX).map(({ database, key }) => {
       const name = JSON.stringify(key.toString());

@@ -4,7 +4,7 @@
 import { DbError } from "../../../base/errors.ts";
 import { limits } from "../../../base/limits/limits.ts";
 import { skipLostFences } from "../../../commands/locks/fences.ts";
-import { type PossibleLock, revokeHeldLocks } from "../../../commands/locks/held-locks.ts";
+import { type RevokedLock, revokeHeldLocks } from "../../../commands/locks/held-locks.ts";
 import { appliedCommands } from "../../../commands/internal/applied-commands.ts";
 import { completeTxn, pendingTxns, txnName } from "../../../commands/internal/txn-pending.ts";
 import { preparedTxns, committedTxns } from "../../../commands/internal/txn-records.ts";
@@ -28,7 +28,7 @@ export class SurvivingReplica {
    * The locks that clients held, whose tokens are revoked. The caller removes those that it has
    * reported.
    */
-  readonly revokedLocks: PossibleLock[] = [];
+  readonly revokedLocks: RevokedLock[] = [];
   /** The shard's state, followed by the states that splits have taken from it. */
   readonly #appliers: Applier[] = [];
   readonly #clock: Clock;

@@ -84,14 +84,15 @@ export class DatabaseGuard implements FeaturePart, DatabaseGuardService {
   }
 
   rejectionOfCall(
-    firstDatabase: number,
+    firstDatabase: number | null,
     database: number,
     name: string,
     isWrite: boolean,
     args: Args,
   ): string | null {
     // A script that starts in a locked database has been admitted there.
-    const isExempt = (lock: ImportLock): boolean => lock === this.#locks[firstDatabase];
+    const isExempt = (lock: ImportLock): boolean =>
+      firstDatabase !== null && lock === this.#locks[firstDatabase];
     return this.#rejectionOf(databasesOf(name, args, 0, database), isWrite, isExempt);
   }
 
