@@ -39,8 +39,7 @@ test.each(["embedded", "remote"])("the %s library obeys the lock", async (kind) 
 
   await remote.command("KV.IMPORT", "LOCK", "ALL", "READABLE");
   await expect(db.command("KV.IMPORT", "WRITE")).rejects.toThrow(/connection/);
-  for (const write of WRITES)
-    await expect(write(db), String(write)).rejects.toMatchObject({ code: "READONLY" });
+  for (const write of WRITES) await expect(write(db)).rejects.toMatchObject({ code: "READONLY" });
   expect([await db.get("key"), await db.command("DBSIZE")]).toEqual(["1", 1]);
   expect(embedded.getSync("key")).toBe("1");
 

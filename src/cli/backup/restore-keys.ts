@@ -34,7 +34,7 @@ const EXPIRIES_HINT = "--expiries moved gives keys the TTL that they had at the 
 const LOCK_REASONS = {
   lock: "its old fencing token would become valid again",
   unmarked:
-    "it has the form of a lock, and the backup has no mark for it. If it is no lock, add --keep-locks",
+    "it has the form of a lock, and may predate their marks. If it is no lock, add --keep-locks",
 };
 
 /**

@@ -24,7 +24,7 @@ interface SlotMarks {
   readonly marks: LockMark[];
 }
 
-/** Returns the tokens that are marked for a key, and the highest that it may have without a mark. */
+/** Returns the marked tokens of a key, and the highest that it may have without a mark. */
 export function marksOf(
   keyspace: Keyspace,
   key: Uint8Array,

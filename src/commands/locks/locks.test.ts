@@ -70,7 +70,7 @@ test("a revoked lock is free, and only its own tokens exceed one that was far ah
 
 test("a string is a lock only from its acquisition or renewal until its release", () => {
   const tester = new CommandTester();
-  const value = `${String(tester.run("kv.lock", "{a}lock", "ann", 100))} ann`;
+  const value = `${tester.run("kv.lock", "{a}lock", "ann", 100) as number} ann`;
   tester.run("set", "{a}copy", value, "PX", 100);
   expect(kindsOf(tester, "{a}lock", "{a}copy")).toEqual(["lock", null]);
   tester.run("kv.renew", "{a}copy", "ann", 100);
@@ -98,7 +98,7 @@ test("only tokens of release 0.6.0, or of a slot with too many locks, need no ma
   const fences = Array.from({ length: MARKS_MAX + 1 }, (_, at) =>
     tester.run("kv.lock", `{a}${at}`, "ann", 100),
   );
-  tester.run("set", "{a}text", `${String(fences[1])} ann`, "PX", 100);
+  tester.run("set", "{a}text", `${fences[1] as number} ann`, "PX", 100);
   const kinds = kindsOf(tester, "{a}old", "{a}0", "{a}1", "{a}text");
   expect(kinds).toEqual(["unmarked", "unmarked", "lock", null]);
 });
