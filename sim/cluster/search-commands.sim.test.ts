@@ -116,6 +116,22 @@ describe("replies", () => {
     expect(await scores(3)).not.toEqual(expected);
   });
 
+  test.each([1, 3])("KV.INDEXFAILURES lists the failures of %i shards by key", async (shards) => {
+    const { last } = await start(1, shards);
+    const keys = Array.from({ length: 9 }, (_, n) => `b:x${n}`);
+    await last(CREATE.replace("books", "lenient SKIPINVALID"));
+    await last(...keys.toReversed().map((key) => `HSET ${key} title bad year soon`));
+    const listed = keys.map((key) => [key, "Invalid numeric value in field year"]);
+    expect(await last("KV.INDEXFAILURES books")).toEqual(["9", listed]);
+    expect(await last("KV.INDEXFAILURES lenient COUNT 2")).toEqual(["9", listed.slice(0, 2)]);
+    expect(await last("FT.SEARCH books bad LIMIT 0 0")).toEqual(["0"]);
+    expect(await last("FT.SEARCH lenient bad LIMIT 0 0")).toEqual(["9"]);
+    expect(await last("HSET b:x0 year 1", "KV.INDEXFAILURES books COUNT 0")).toEqual(["8", []]);
+    expect(await last("KV.INDEXFAILURES books LIMIT 1")).toMatch(/syntax error/);
+    const indexes = (await last("KV.INDEXES")) as PlainValue[];
+    expect(indexes.map((index) => fieldOf(index, "options"))).toEqual([[], ["SKIPINVALID"]]);
+  });
+
   test("the indexes appear in lists, INFO, the metrics and the slow log", async () => {
     const { site, send, last } = await start();
     await send("CONFIG SET slowlog-log-slower-than 0", KEYS);
@@ -362,6 +378,7 @@ test("a user needs read access to every prefix, in the selector of the command",
     expect([rules, ...replies]).toEqual([rules, denied, denied, denied, [], []]);
   }
   expect(fieldOf(((await last("ACL LOG 1")) as PlainValue[])[0], "object")).toBe("b:*");
+  expect(await as("+@all ~b:1*", "KV.INDEXFAILURES books")).toEqual([denied]);
   const wider = "FT.CREATE wide PREFIX 2 b: c: SCHEMA a TAG";
   expect(await as("+@all ~b:*", wider)).toEqual([denied]);
   expect(await as("+@all -@search ~*", KEYS)).toEqual([denied]);

@@ -19,7 +19,8 @@ test("each feature keeps its level", () => {
     14 txnMarkers migrationMarkers orderedRetries scanWithType replacedDestinations
     15 watchedExpiries pipelineReplies ignoredCursors
     16 revokedLocks previews orderedFeed pollAddresses joinPasswords stagedResyncs importLocks
-      atomicReads mergedMasters defaultDialect`;
+      atomicReads indexFailures
+      mergedMasters defaultDialect`;
   const words = LEVELS.slice(1).flatMap(({ level, features }) => [`${level}`].concat(features));
   expect(words).toEqual(pinned.trim().split(/\s+/));
   expect(Object.keys(LEVEL_OF)).toEqual(LEVELS.flatMap(({ features }) => features));

@@ -53,6 +53,7 @@ export const LEVELS = [
       "stagedResyncs",
       "importLocks",
       "atomicReads",
+      "indexFailures",
       "mergedMasters",
       "defaultDialect",
     ],

@@ -10,6 +10,8 @@ export interface IndexDefinition {
   readonly stopWords: readonly string[] | null;
   /** The factor of every document's score. */
   readonly score: number;
+  /** `SKIPINVALID`: a value that cannot be indexed counts as missing, and hides nothing else. */
+  readonly skipsInvalid?: true;
   readonly fields: readonly Field[];
 }
 

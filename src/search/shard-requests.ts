@@ -4,6 +4,7 @@ import { injectedBugs } from "../base/injected-bugs.ts";
 import { parseAggregate } from "./aggregate/aggregate-syntax.ts";
 import type { IndexDefinition } from "./definition.ts";
 import type { DocumentSource, Steps } from "./documents.ts";
+import { listFailures } from "./evaluate/failures.ts";
 import { countTerms, runQuery } from "./evaluate/run-query.ts";
 import type { IndexSnapshot } from "./index/search-index.ts";
 import type { TermCounts } from "./query.ts";
@@ -30,6 +31,7 @@ interface QueryWords {
 /** The answers are in shard-answers.ts. Without `counts`, a shard uses its own. */
 export type ShardRequest<Counts = TermCounts> =
   | { readonly kind: "stats" }
+  | { readonly kind: "failures"; readonly count: number }
   | ({ readonly kind: "counts" } & QueryWords)
   | ({ readonly kind: "hits"; readonly counts: Counts | null } & QueryWords);
 
@@ -52,6 +54,7 @@ export function* answerShardRequest(
     const stats: IndexStats = { documents, failures, lastFailure, records, terms, bytes };
     return encodeJson(stats);
   }
+  if (request.kind === "failures") return encodeJson(yield* listFailures(snapshot, request.count));
   const parse = request.command === "search" ? parseSearch : parseAggregate;
   const { shardQuery } = parse(request.words, definition);
   if (request.kind === "counts")

@@ -9,6 +9,7 @@ export type SearchLimit =
   | "searchRoundKeys"
   | "searchStepsMax"
   | "searchPathWorkMax"
+  | "searchListedFailuresMax"
   | "searchAliasesMax"
   | "searchNameBytesMax"
   | "searchCommandBytesMax"
@@ -81,6 +82,12 @@ export const searchLimits: Record<SearchLimit, Limit> = {
     description: "Work for one JSONPath in one searched document, as for `command-work-max`.",
     whenExceeded: "The document is not indexed, or the query that returns it fails.",
   },
+  searchListedFailuresMax: {
+    value: 10_000,
+    unit: "number",
+    description: "`COUNT` of `KV.INDEXFAILURES`.",
+    whenExceeded: "The command is rejected.",
+  },
   searchAliasesMax: {
     value: 16,
     unit: "number",
@@ -121,13 +128,13 @@ export const searchLimits: Record<SearchLimit, Limit> = {
     value: 65_536,
     unit: "number",
     description: "Numbers in all vectors that a JSONPath selects in one document.",
-    whenExceeded: "The document is not indexed, and `FT.INFO` counts it as a failure.",
+    whenExceeded: "The write succeeds. `KV.INDEXFAILURES` lists the document.",
   },
   searchDocumentBytesMax: {
     value: 1 * MIB,
     unit: "bytes",
     description: "The values of one document that a search index reads, apart from vectors.",
-    whenExceeded: "The write succeeds, but no query finds the document. `FT.INFO` counts it.",
+    whenExceeded: "The write succeeds. `KV.INDEXFAILURES` lists the document.",
   },
   searchSegmentRowsMax: {
     value: 65_536,

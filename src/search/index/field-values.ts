@@ -16,76 +16,98 @@ const COMMA = 0x2c;
 const OPEN_BRACKET = 0x5b;
 const BACKSLASH = 0x5c;
 const CLOSE_BRACKET = 0x5d;
+const OPEN_BRACE = 0x7b;
+const CLOSE_BRACE = 0x7d;
 /** What each further value of a field adds to a document's size. This bounds word positions. */
 const VALUE_BYTES = 8;
 const NUMBER_BYTES_MAX = 1_024;
 
 /** The values of one field. Only the list that suits its type has any. */
 export interface FieldValues {
-  readonly isMissing: boolean;
+  isMissing: boolean;
   readonly texts: Uint8Array[];
   /** A position is a longitude and a latitude. */
   readonly numbers: number[];
-  readonly vectors: readonly Float64Array[];
+  vectors: readonly Float64Array[];
+  /** What the field adds to the size that `searchDocumentBytesMax` limits. */
+  bytes: number;
+  /** Why a value was left out. */
+  failure: string | null;
 }
 
-/** The values of all fields, and roughly their bytes. */
+/** The values of all fields, or of none if a failure hides the document, and roughly their bytes. */
 export interface RowValues {
   readonly fields: readonly FieldValues[];
   readonly size: number;
+  readonly failure: string | null;
 }
 
-/** Returns the values of a document or why it is invalid. It reads it before the first yield. */
+/** Returns the values of a document, and why the first of them that is left out is invalid. */
 export function* valuesOf(
-  definition: IndexDefinition,
+  { fields, skipsInvalid }: IndexDefinition,
   document: StoredDocument,
   meter: Meter,
-): Steps<RowValues | string> {
-  try {
-    return yield* readValues(definition, document, meter);
-  } catch (error) {
-    // A JSONPath can need too much work for one document.
-    if (!(error instanceof SearchError)) throw error;
-    return error.message;
+): Steps<RowValues> {
+  const all: FieldValues[] = [];
+  let failure: string | null = null;
+  let bytes = 0;
+  for (const field of fields) {
+    let values = noValues();
+    try {
+      yield* readField(field, document, values, meter);
+    } catch (error) {
+      // A JSONPath can need too much work for one document.
+      if (!(error instanceof SearchError)) throw error;
+      values = { ...noValues(), failure: error.message };
+    }
+    all.push(values);
+    failure ??= values.failure;
+    if ((bytes += values.bytes) > limits.searchDocumentBytesMax) {
+      const largest = all.reduce((a, b) => (b.bytes > a.bytes ? b : a));
+      const at = all.indexOf(largest);
+      failure ??= tooLarge() + (skipsInvalid ? ` with field ${fields[at]!.name}` : "");
+      bytes -= largest.bytes;
+      all[at] = noValues();
+    }
+    if (failure !== null && !skipsInvalid) return { fields: [], size: 0, failure };
   }
+  for (const { vectors } of all) for (const vector of vectors) bytes += vector.length;
+  return { fields: all, size: bytes, failure };
 }
 
-function* readValues(
-  { fields }: IndexDefinition,
+function noValues(): FieldValues {
+  return { isMissing: true, texts: [], numbers: [], vectors: [], bytes: 0, failure: null };
+}
+
+/** Adds the valid values of a field to `into`, until they are too large. */
+function* readField(
+  field: Field,
   document: StoredDocument,
+  into: FieldValues,
   meter: Meter,
-): Steps<RowValues | string> {
-  const all: FieldValues[] = [];
-  const stored: Uint8Array[][] = [];
-  let textBytes = 0;
-  let vectorBytes = 0;
-  for (const field of fields) {
-    const vectors = field.type === "VECTOR" ? vectorsOf(field, document) : [];
-    if (vectors === null) return `Invalid vector in field ${field.name}`;
-    const isRead = field.type !== "VECTOR" && (field.isIndexed || field.isSortable);
-    const values = isRead ? storedValues(field, document) : [];
-    for (const value of values) textBytes += value.length;
-    for (const vector of vectors) vectorBytes += vector.length;
-    if (textBytes > limits.searchDocumentBytesMax) return tooLarge();
-    stored.push(values);
-    all.push({ isMissing: values.length + vectors.length === 0, texts: [], numbers: [], vectors });
+): Steps<void> {
+  if (field.type === "VECTOR") {
+    const vectors = vectorsOf(field, document);
+    if (vectors === null) into.failure = `Invalid vector in field ${field.name}`;
+    else [into.vectors, into.isMissing] = [vectors, vectors.length === 0];
+    if (meter.spend(into.vectors.length * field.dimensions)) yield;
+    return;
   }
-  for (let at = 0; at < fields.length; at++) {
-    const field = fields[at]!;
-    let count = 0;
-    for (const whole of stored[at]!) {
-      for (const value of document.on === "JSON" ? elementsOf(whole) : [whole]) {
-        if (count++ > 0) textBytes += VALUE_BYTES;
-        if (textBytes > limits.searchDocumentBytesMax) return tooLarge();
-        const plain = document.on === "JSON" ? fromJson(field, value) : value;
-        if (plain === "invalid" || (plain !== null && !addValue(field, plain, all[at]!))) {
-          return `Invalid ${field.type.toLowerCase()} value in field ${field.name}`;
-        }
-        if (meter.spend(60 + value.length)) yield;
-      }
+  const stored = field.isIndexed || field.isSortable ? storedValues(field, document) : [];
+  for (const whole of stored) into.bytes += whole.length;
+  if (into.bytes > limits.searchDocumentBytesMax) return;
+  let count = 0;
+  for (const whole of stored) {
+    for (const value of document.on === "JSON" ? elementsOf(whole) : [whole]) {
+      if (count++ > 0 && (into.bytes += VALUE_BYTES) > limits.searchDocumentBytesMax) return;
+      const plain = document.on === "JSON" ? fromJson(field, value) : value;
+      if (plain === "invalid" || (plain !== null && !addValue(field, plain, into)))
+        into.failure ??= `Invalid ${field.type.toLowerCase()} value in field ${field.name}`;
+      if (meter.spend(60 + value.length)) yield;
     }
   }
-  return { fields: all, size: textBytes + vectorBytes };
+  into.isMissing =
+    (into.failure === null ? stored.length : into.texts.length + into.numbers.length) === 0;
 }
 
 function tooLarge(): string {
@@ -98,19 +120,20 @@ function storedValues({ path }: Field, document: StoredDocument): Uint8Array[] {
   return value === null ? [] : [value];
 }
 
-/**
- * Lists the elements of a JSON array without white space, or any other value itself. A nested array
- * or object is cut short, which leaves it as invalid as it is.
- */
+/** Lists the elements of a JSON array without white space, or any other value itself. */
 function* elementsOf(json: Uint8Array): Generator<Uint8Array, void, void> {
   if (json[0] !== OPEN_BRACKET) return yield json;
   let start = 1;
+  let depth = 0;
   let isInString = false;
   for (let at = 1; at < json.length; at++) {
     const byte = json[at];
     if (byte === BACKSLASH) at++;
     else if (byte === QUOTE) isInString = !isInString;
-    else if (!isInString && (byte === COMMA || byte === CLOSE_BRACKET)) {
+    else if (isInString) continue;
+    else if (byte === OPEN_BRACKET || byte === OPEN_BRACE) depth++;
+    else if (depth > 0) depth -= Number(byte === CLOSE_BRACKET || byte === CLOSE_BRACE);
+    else if (byte === COMMA || byte === CLOSE_BRACKET) {
       if (at > start) yield json.subarray(start, at);
       start = at + 1;
     }
@@ -135,18 +158,25 @@ function fromJson({ type }: Field, json: Uint8Array): Uint8Array | null | "inval
 
 function addValue(field: Field, value: Uint8Array, { texts, numbers }: FieldValues): boolean {
   if (field.type === "NUMERIC") {
-    numbers.push(numberOf(value));
-    return !Number.isNaN(numbers.at(-1));
+    const number = numberOf(value);
+    if (Number.isNaN(number)) return false;
+    numbers.push(number);
+    return true;
   }
+  if (field.type === "GEO" && !addPosition(value, numbers)) return false;
   texts.push(value);
-  if (field.type !== "GEO") return true;
+  return true;
+}
+
+function addPosition(value: Uint8Array, numbers: number[]): boolean {
   const comma = value.indexOf(COMMA);
   const split = comma < 0 ? value.indexOf(0x20) : comma;
   if (split < 0) return false;
   const longitude = numberOf(value.subarray(0, split));
   const latitude = numberOf(value.subarray(split + 1));
+  if (!isOnMap(longitude, latitude)) return false;
   numbers.push(longitude, latitude);
-  return isOnMap(longitude, latitude);
+  return true;
 }
 
 function numberOf(text: Uint8Array): number {
@@ -166,7 +196,7 @@ export function firstText(field: Exclude<Field, VectorField>, from: StoredDocume
     if (from.on === "HASH") return latin1(whole);
     for (const value of elementsOf(whole)) {
       const plain = fromJson(field, value);
-      if (plain !== null) return plain === "invalid" ? null : latin1(plain);
+      if (plain !== null && plain !== "invalid") return latin1(plain);
     }
   }
   return null;

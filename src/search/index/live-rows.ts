@@ -6,12 +6,12 @@ import { DEADLINE, RECORDS, type Segment, SIZE, SLOT, WORDS } from "./segment.ts
 const BLOCK_ROWS = 256;
 const NONE = -1;
 const UNKNOWN = -2;
-const TOTALS = ["documents", "failures", "words", "records", "size"] as const;
+const TOTALS = ["count", "failures", "words", "records", "size"] as const;
 
 /** A segment at one instant. */
 export interface SegmentView {
   readonly segment: Segment;
-  /** The live rows that have not failed. It must not be changed. */
+  /** The live rows that queries can find. It must not be changed. */
   readonly rows: RowSet;
   /** All of them are below this row. */
   readonly rowsEnd: number;
@@ -22,7 +22,7 @@ export class LiveRows {
   readonly segment: Segment;
   /** The live rows, including failed ones. */
   rows: RowSet = new Uint32Array(1);
-  documents = 0;
+  count = 0;
   failures = 0;
   words = 0;
   records = 0;
@@ -37,6 +37,16 @@ export class LiveRows {
 
   constructor(segment: Segment) {
     this.segment = segment;
+  }
+
+  /** The number of rows that queries can find. */
+  get documents(): number {
+    return this.count - (this.segment.definition.skipsInvalid ? 0 : this.failures);
+  }
+
+  /** A copy of the set of failed rows. */
+  get failedRows(): RowSet {
+    return this.#failed.slice();
   }
 
   has(row: number): boolean {
@@ -83,7 +93,7 @@ export class LiveRows {
     const failed = without(this.#failed, taken.rows);
     [taken.#failed, this.#failed] = [without(this.#failed, failed), failed];
     taken.failures = countRows(taken.#failed);
-    taken.documents = countRows(taken.rows) - taken.failures;
+    taken.count = countRows(taken.rows);
     for (const total of TOTALS) this[total] -= taken[total];
     if (taken.failures > 0) taken.#lastFailed = this.#lastFailed = UNKNOWN;
     taken.#rowsEnd = this.#rowsEnd;
@@ -138,13 +148,11 @@ export class LiveRows {
 
   view(): SegmentView {
     const { segment, documents } = this;
+    if (this.#view !== null) return this.#view;
     const rowsEnd = this.#rowsEnd;
-    return (this.#view ??= {
-      segment,
-      rows: without(this.rows.subarray(0, (rowsEnd + 31) >>> 5), this.#failed),
-      rowsEnd,
-      documents,
-    });
+    const live = this.rows.subarray(0, (rowsEnd + 31) >>> 5);
+    const rows = segment.definition.skipsInvalid ? live.slice() : without(live, this.#failed);
+    return (this.#view = { segment, rows, rowsEnd, documents });
   }
 
   #considerFailed(row: number): void {
@@ -161,7 +169,7 @@ export class LiveRows {
   #count(row: number, sign: number): void {
     const { segment } = this;
     if (segment.isFailed(row)) this.failures += sign;
-    else this.documents += sign;
+    this.count += sign;
     this.words += sign * segment.get(row, WORDS);
     this.records += sign * segment.get(row, RECORDS);
     this.size += sign * segment.get(row, SIZE);

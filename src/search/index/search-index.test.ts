@@ -139,6 +139,36 @@ describe("a failed document", () => {
   });
 });
 
+describe("with SKIPINVALID", () => {
+  const schema =
+    "ON JSON SKIPINVALID SCHEMA $.body AS body TEXT INDEXMISSING $.t AS t TAG INDEXMISSING " +
+    "$.n AS n NUMERIC INDEXMISSING $.g AS g GEO INDEXMISSING " +
+    "$.v AS v VECTOR FLAT 6 TYPE FLOAT32 DIM 2 DISTANCE_METRIC L2 INDEXMISSING";
+  const valid = { body: "word", t: "tag", n: 1, g: "1,2", v: [1, 2] };
+
+  test.each<[Values, string]>([
+    [{ n: "1" }, "Invalid numeric value in field n"],
+    [{ t: 5 }, "Invalid tag value in field t"],
+    [{ g: "1,89" }, "Invalid geo value in field g"],
+    [{ v: [] }, "Invalid vector in field v"],
+    [{ body: "x".repeat(2 ** 20) }, "The indexed values exceed 1 MiB with field body"],
+    [{ body: "x".repeat(2 ** 20 - 4) }, "The indexed values exceed 1 MiB with field body"],
+  ])("only the invalid field is missing: %#", (values, reason) => {
+    const fixture = new Fixture(schema, { a: { ...valid, ...values } });
+    const missing = Object.keys(valid).filter((name) => fixture.keys(`ismissing(@${name})`));
+    expect(missing).toEqual(Object.keys(values));
+    expect(fixture.keys("@t:{tag} | word")).toBe("a");
+    const totals = { documents: 1, failures: 1, lastFailure: { reason } };
+    expect(fixture.index.splitOff(flagsOf(0)).snapshot()).toMatchObject(totals);
+    expect(fixture.index.snapshot()).toMatchObject({ documents: 0, failures: 0 });
+  });
+
+  test("the valid elements of an array are found, but not those nested in it", () => {
+    const fixture = new Fixture(schema, { a: { t: [5, ["a", "b", "]"], { c: 1, d: [] }, "e"] } });
+    expect(["a", "b", "d", "e"].filter((tag) => fixture.keys(`@t:{${tag}}`))).toEqual(["e"]);
+  });
+});
+
 test("a large document is indexed in steps, and appears at their end", () => {
   const fixture = new Fixture("SCHEMA t TEXT", { a: { t: "old" } });
   const steps = fixture.put("a", { t: distinctWords(40_000) });

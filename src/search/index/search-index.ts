@@ -16,15 +16,22 @@ import { hashOf } from "./term-table.ts";
 const COMPACTED_ROWS_MIN = 128;
 const COMPACTED_SIZE_MIN = 64 * 1024;
 
+/** A document that could not be indexed completely. */
+export interface IndexFailure {
+  readonly key: string;
+  readonly reason: string;
+}
+
 /** An index at one instant. */
 export interface IndexSnapshot {
   readonly definition: IndexDefinition;
   readonly views: readonly SegmentView[];
-  /** It excludes the documents that could not be indexed, which are the `failures`. */
+  /** Without `SKIPINVALID`, it excludes the documents with invalid values, the `failures`. */
   readonly documents: number;
   readonly failures: number;
   /** The failure with the greatest key, which does not depend on the order of writes. */
-  readonly lastFailure: { readonly key: string; readonly reason: string } | null;
+  readonly lastFailure: IndexFailure | null;
+  readonly failed: readonly Pick<SegmentView, "segment" | "rows">[];
   readonly words: number;
   readonly records: number;
   /** An upper bound, because each segment counts its own terms, including dead ones. */
@@ -63,7 +70,7 @@ export class SearchIndex {
 
   /** The number of live rows, including failed ones. */
   get rowCount(): number {
-    return this.#parts.reduce((sum, { documents, failures }) => sum + documents + failures, 0);
+    return this.#parts.reduce((sum, { count }) => sum + count, 0);
   }
 
   get needsCompaction(): boolean {
@@ -149,6 +156,7 @@ export class SearchIndex {
 
   snapshot(): IndexSnapshot {
     const views: SegmentView[] = [];
+    const failed: IndexSnapshot["failed"][number][] = [];
     const totals = { documents: 0, failures: 0, words: 0, records: 0, terms: 0 };
     let lastFailure: IndexSnapshot["lastFailure"] = null;
     for (const part of this.#parts) {
@@ -159,13 +167,15 @@ export class SearchIndex {
       totals.records += part.records;
       totals.terms += part.segment.terms.count;
       if (part.failures === 0) continue;
+      failed.push({ segment: part.segment, rows: part.failedRows });
       const row = part.lastFailedRow();
       const key = part.segment.keyOf(row);
       if (lastFailure === null || key > lastFailure.key) {
         lastFailure = { key, reason: part.segment.failureOf(row) };
       }
     }
-    return { definition: this.definition, views, lastFailure, bytes: this.bytes, ...totals };
+    const { definition, bytes } = this;
+    return { definition, views, lastFailure, failed, bytes, ...totals };
   }
 
   *#append(

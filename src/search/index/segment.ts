@@ -65,12 +65,12 @@ export class NumberList {
   }
 }
 
-/** What `Segment.append` stores. A string in place of the values is the reason of a failure. */
+/** What `Segment.append` stores. */
 export interface NewRow {
   readonly key: Uint8Array;
   readonly slot: number;
   readonly deadlineMs: number;
-  readonly values: RowValues | string;
+  readonly values: RowValues;
 }
 
 export class Segment {
@@ -168,13 +168,12 @@ export class Segment {
     items[at + KEY] = this.keys.intern(0, key, key.length);
     items[at + SLOT] = slot;
     items[at + DEADLINE] = deadlineMs;
-    items[at + SIZE] = ROW_BYTES + key.length + (typeof values === "string" ? 0 : values.size);
+    items[at + SIZE] = ROW_BYTES + key.length + values.size;
     this.size += items[at + SIZE]!;
-    items[at + FAILURE] = typeof values === "string" ? yield* this.#intern(LABEL, values) : NO_TERM;
-    if (typeof values !== "string") {
-      for (let field = 0; field < values.fields.length; field++) {
-        yield* this.#addField(row, field, values.fields[field]!, words, meter);
-      }
+    const { failure } = values;
+    items[at + FAILURE] = failure === null ? NO_TERM : yield* this.#intern(LABEL, failure);
+    for (let field = 0; field < values.fields.length; field++) {
+      yield* this.#addField(row, field, values.fields[field]!, words, meter);
     }
     this.#measure();
     return row;

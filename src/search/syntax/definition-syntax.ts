@@ -52,6 +52,7 @@ export function parseDefinition(words: readonly string[]): IndexDefinition {
   let prefixes: string[] = [];
   let stopWords: string[] | null = null;
   let score = 1;
+  let skipsInvalid = false;
   while (!reader.accept("SCHEMA")) {
     if (reader.isDone) throw new SearchError("No schema found");
     const word = reader.next("FT.CREATE");
@@ -61,12 +62,16 @@ export function parseDefinition(words: readonly string[]): IndexDefinition {
     else if (option === "STOPWORDS") stopWords = reader.list(option);
     else if (option === "SCORE") score = reader.number(option, 0, 1);
     else if (option === "LANGUAGE") requireEnglish(reader.next(option));
+    else if (option === "SKIPINVALID") skipsInvalid = true;
     else if (option === "INDEXALL") oneOf(reader, option, ["ENABLE", "DISABLE"]);
     else if (UNSUPPORTED.has(option)) throw unsupported(option);
     else if (!IGNORED.has(option)) throw new SearchError(`Unknown argument \`${shown(word)}\``);
   }
   if (prefixes.length === 0) prefixes = [""];
-  return addFields({ on, prefixes, stopWords, score, fields: [] }, reader);
+  return addFields(
+    { on, prefixes, stopWords, score, ...(skipsInvalid && { skipsInvalid }), fields: [] },
+    reader,
+  );
 }
 
 /** Returns a definition that also has the fields in the words after `SCHEMA ADD`. */

@@ -1,5 +1,6 @@
 // The commands that create, change and drop indexes and their aliases.
 import { DbError } from "../../../base/errors.ts";
+import { UPGRADE_REQUIRED } from "../../../base/features.ts";
 import { limits } from "../../../base/limits/limits.ts";
 import { SYNTAX_ERROR } from "../../../commands/errors.ts";
 import type { Args } from "../../../resp/args.ts";
@@ -52,6 +53,8 @@ const create: Change = async (session, args, catalog) => {
   if (session.state.database !== 0) throw new SearchError("Cannot create index on db != 0");
   const [name, definition] = [newNameOf(args), parseDefinition(wordsOf(args, 2))];
   requireAccess(session, args, definition);
+  if (definition.skipsInvalid && !session.server.level.supports("indexFailures"))
+    throw new SearchError(UPGRADE_REQUIRED);
   await catalog.change((id) => {
     if (catalog.find(name) !== undefined) throw new SearchError("Index already exists");
     if (catalog.all.length >= limits.searchIndexesMax)
@@ -131,7 +134,7 @@ export const definitionCommands: readonly SessionCommand[] = family("search", [
     summary: "Creates a search index over the hashes or JSON documents with the given prefixes.",
     syntax:
       "index [ON type] [PREFIX count:integer prefix [prefix ...]] [SCORE score:double] " +
-      "[STOPWORDS count:integer [word [word ...]]] SCHEMA field type [option [option ...]]",
+      "[STOPWORDS count:integer [word [word ...]]] [SKIPINVALID] SCHEMA field type [option [option ...]]",
     arity: -2,
     complexity: "O(1), and the index is built in the background",
     since: "8.0.0",

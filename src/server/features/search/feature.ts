@@ -9,6 +9,7 @@ import { IndexCatalog } from "./catalog.ts";
 import { Cursors } from "./cursors.ts";
 import { dialectParameter } from "./default-dialect.ts";
 import { definitionCommands } from "./definitions.ts";
+import { failureCommands } from "./failures.ts";
 import { infoCommands } from "./info.ts";
 import { searchCommands } from "./search.ts";
 
@@ -24,7 +25,13 @@ export const searchFeature: Feature = {
   parts: [IndexCatalog, Cursors],
   parameters: [dialectParameter],
   services: { search: IndexCatalog },
-  commands: [...definitionCommands, ...searchCommands, ...aggregateCommands, ...infoCommands],
+  commands: [
+    ...definitionCommands,
+    ...searchCommands,
+    ...aggregateCommands,
+    ...infoCommands,
+    ...failureCommands,
+  ],
   infoAfter: {
     used_memory_functions: (server) => {
       const { indexes, bytes, building, dirtyKeys } = totalsOf(server);

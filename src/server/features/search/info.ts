@@ -153,6 +153,7 @@ async function listProgress(session: Session, args: Args): Promise<LateReply> {
       progress: new Double(fraction),
       ...(error !== null && { error }),
       attributes: definition.fields.map((each) => attributeOf(each, definition, session.protocol)),
+      options: definition.skipsInvalid ? ["SKIPINVALID"] : [],
       ...(definition.stopWords !== null && { stopwords: definition.stopWords }),
     };
   };
