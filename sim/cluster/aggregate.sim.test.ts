@@ -107,6 +107,43 @@ test("limits fail the query", async () => {
   expect(await send("FT.AGGREGATE idx * GROUPBY 1 @t")).toMatch(/more than 5 documents/);
 });
 
+test("counts facets and lists tags over all shards", async () => {
+  expect(await send("KV.FACETS idx * FIELDS 2 t n COUNT 2")).toEqual([
+    "6",
+    [
+      ["x", "3", "é", "3"],
+      ["1", "1", "2", "1"],
+    ],
+  ]);
+  const below = "KV.FACETS idx @n<$n FIELDS 1 t PARAMS 2 n 4 DIALECT 2";
+  expect(await send(below)).toEqual(["3", [["é", "2", "x", "1"]]]);
+  expect(await send("KV.FACETS idx @t:{none} FIELDS 1 t")).toEqual(["0", [[]]]);
+  expect(await send("FT.TAGVALS idx t")).toEqual(["x", "é"]);
+  expect(await send("FT.TAGVALS idx n")).toBe("Not a tag field");
+  expect(await send("FT.TAGVALS idx u")).toBe("No such field");
+  expect(await send("KV.FACETS idx * FIELDS 1 v")).toMatch(/not an indexed TAG or NUMERIC/);
+  expect(await send("KV.FACETS idx * FIELDS 2 t t")).toMatch(/each only once/);
+  await send("ACL SETUSER bob on nopass ~d:1* +@search");
+  for (const line of ["FT.TAGVALS idx t", "KV.FACETS idx * FIELDS 1 t"])
+    expect(await send(line, site.client("bob"))).toMatch(/NOPERM/);
+  changeLimits({ aggregateRowsMax: 5 });
+  expect(await send("KV.FACETS idx * FIELDS 1 t COUNT 1")).toEqual(["6", [["x", "3"]]]);
+  expect(await send("KV.FACETS idx * FIELDS 1 n")).toMatch(/more than 5 values/);
+});
+
+test("a cursor accepts any COUNT, and FT.INFO counts it", async () => {
+  changeLimits({ searchRowsMax: 4 });
+  const line = "FT.AGGREGATE idx * LOAD 1 n WITHCURSOR COUNT 5000000";
+  const [page, id] = (await send(line)) as [unknown[], string];
+  expect(page).toHaveLength(5);
+  const info = (await send("FT.INFO idx")) as unknown[];
+  expect(info[info.indexOf("cursor_stats") + 1]).toEqual(
+    "global_idle 1 global_total 1 index_capacity 1024 index_total 1".split(" "),
+  );
+  const rest = [["2", ["n", "5"], ["n", "6"]], "0"];
+  expect(await send(`FT.CURSOR READ idx ${id} COUNT 5000000`)).toEqual(rest);
+});
+
 test("replies with maps in RESP3", async () => {
   const client = site.client();
   await send("HELLO 3", client);

@@ -155,7 +155,7 @@ describe("replies", () => {
       [`FT.CREATE ${"n".repeat(513)} SCHEMA a TAG`]: /name is longer/,
       [`FT.SEARCH books ${"a".repeat(600_000)}`]: /limited to 512 KiB/,
       "FT.INFO other": /^Unknown index name$/,
-      "FT.DROPINDEX other": /^Unknown index name$/,
+      "FT.DROPINDEX other": /^Unknown Index name$/,
       "FT.DROPINDEX books KEEPDOCS": /syntax error/,
       "FT.SUGADD a b 1": /unknown command 'FT.SUGADD'/,
       "FT.CONFIG SET DEFAULT_DIALECT 5": /between 1 and 4/,

@@ -47,6 +47,7 @@ export const LEVELS = [
     features: [
       "revokedLocks",
       "previews",
+      "facets",
       "orderedFeed",
       "pollAddresses",
       "joinPasswords",

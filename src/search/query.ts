@@ -110,6 +110,11 @@ export interface ShardQuery {
   readonly load: readonly LoadedField[];
   /** From dialect 3 on, a JSONPath returns an array of all its matches, and not the first one. */
   readonly loadsArrays: boolean;
+  /**
+   * If set, the answer counts the values of these fields, and has no hits. With `areWhole`, a
+   * document counts once, under the first stored value of a tag field, which may be JSON text.
+   */
+  readonly facets?: { readonly fields: readonly number[]; readonly areWhole: boolean };
 }
 
 /** A matching document. */
@@ -128,6 +133,16 @@ export interface ShardHits {
   /** The number of matches. With `query.nearest`, it is at most `k`. */
   readonly total: number;
   readonly hits: readonly Hit[];
+  /** For each field of `ShardQuery.facets`, all values of the matches in ascending order. */
+  readonly facets?: readonly (readonly Facet[])[];
+}
+
+/** The number of matches that have a value. */
+export interface Facet {
+  readonly value: SortKey;
+  readonly count: number;
+  /** With `areWhole`, the first of their keys. */
+  readonly key: string;
 }
 
 /** What scores and the limit on expanded terms need from all shards. It counts only live rows. */

@@ -4,7 +4,7 @@ import { bufferOf } from "../base/bytes.ts";
 import { limitText } from "../base/limits/limit.ts";
 import { limits } from "../base/limits/limits.ts";
 import { SearchError, type Steps } from "./documents.ts";
-import type { Hit, ShardHits, SortKey, TermCounts } from "./query.ts";
+import type { Facet, Hit, ShardHits, SortKey, TermCounts } from "./query.ts";
 
 /** What `FT.INFO` needs from a shard. */
 export interface IndexStats {
@@ -23,6 +23,7 @@ const SortKeyType = { missing: 0, number: 1, text: 2 } as const;
 /** The work between two yields, in bytes. Each hit counts as `HIT_WORK` more. */
 const STEP_WORK = 256 * 1024;
 const HIT_WORK = 2048;
+const FACET_WORK = 256;
 
 /** Converts term counts for JSON. */
 export function plainCounts({ documents, words, terms }: TermCounts): PlainCounts {
@@ -61,7 +62,7 @@ export function* encodeHits(hits: ShardHits): Steps<Uint8Array> {
   return bytes;
 }
 
-function* writeHits({ total, hits }: ShardHits, output: ByteWriter): Steps<number> {
+function* writeHits({ total, hits, facets = [] }: ShardHits, output: ByteWriter): Steps<number> {
   output.f64(total).u32(hits.length);
   let yieldAt = STEP_WORK;
   for (const { key, score, sortKey, distances, fields } of hits) {
@@ -79,6 +80,15 @@ function* writeHits({ total, hits }: ShardHits, output: ByteWriter): Steps<numbe
     if (output.at < (yieldAt -= HIT_WORK)) continue;
     yield;
     yieldAt = output.at + STEP_WORK;
+  }
+  for (const list of facets) {
+    output.u32(list.length);
+    for (const { value, count, key } of list) {
+      writeSortKey(value, output);
+      if (output.f64(count).sized(key).at < (yieldAt -= FACET_WORK)) continue;
+      yield;
+      yieldAt = output.at + STEP_WORK;
+    }
   }
   return output.at;
 }
@@ -112,5 +122,14 @@ export function* decodeHits(answer: Uint8Array): Steps<ShardHits> {
     hits.push({ key, score, sortKey, distances, fields });
     if (++values % 1024 === 0) yield;
   }
-  return { total, hits };
+  const facets: Facet[][] = [];
+  while (input.left > 0) {
+    const list: Facet[] = [];
+    for (let left = input.u32(); left > 0; left--) {
+      list.push({ value: readSortKey(input), count: input.f64(), key: input.text() });
+      if (++values % 1024 === 0) yield;
+    }
+    facets.push(list);
+  }
+  return facets.length > 0 ? { total, hits, facets } : { total, hits };
 }

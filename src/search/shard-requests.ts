@@ -17,10 +17,13 @@ import {
   type PlainCounts,
   plainCounts,
 } from "./shard-answers.ts";
+import { parseFacets } from "./syntax/facet-syntax.ts";
 import { parseSearch } from "./syntax/search-syntax.ts";
 
+const PARSERS = { search: parseSearch, aggregate: parseAggregate, facets: parseFacets };
+
 /** The command whose syntax the words of a request have. */
-export type QueryCommand = "search" | "aggregate";
+export type QueryCommand = "search" | "aggregate" | "facets";
 
 interface QueryWords {
   readonly command: QueryCommand;
@@ -55,8 +58,7 @@ export function* answerShardRequest(
     return encodeJson(stats);
   }
   if (request.kind === "failures") return encodeJson(yield* listFailures(snapshot, request.count));
-  const parse = request.command === "search" ? parseSearch : parseAggregate;
-  const { shardQuery } = parse(request.words, definition);
+  const { shardQuery } = PARSERS[request.command](request.words, definition);
   if (request.kind === "counts")
     return encodeJson(plainCounts(yield* countTerms(snapshot, shardQuery.query)));
   const counts = injectedBugs.searchScoresPerShard ? null : request.counts;

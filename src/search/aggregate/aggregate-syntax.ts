@@ -77,9 +77,9 @@ function readLoad(reader: WordReader, clauses: Clauses): void {
 }
 
 function readCursor(reader: WordReader): Clauses["cursor"] {
-  let [count, idleMs] = [Math.min(CURSOR_ROWS, limits.searchRowsMax), Infinity];
+  let [count, idleMs] = [CURSOR_ROWS, Infinity];
   for (;;) {
-    if (reader.accept("COUNT")) count = reader.integer("COUNT", 1, limits.searchRowsMax);
+    if (reader.accept("COUNT")) count = reader.integer("COUNT", 1);
     else if (reader.accept("MAXIDLE")) idleMs = reader.integer("MAXIDLE", 1);
     else return { count, idleMs: Math.min(idleMs, limits.searchCursorIdleMsMax) };
   }

@@ -175,6 +175,7 @@ function sample(name: string, size: number): Reducer {
         state = (Math.imul(state, 1_664_525) + 1_013_904_223) >>> 0;
         const at = count++ < size ? count - 1 : Math.floor((state / 2 ** 32) * count);
         if (at < size) values[at] = value;
+        checkRowCount(values.length);
       });
       return values;
     },
@@ -223,9 +224,7 @@ export function parseReducer(kind: string, args: readonly string[]): Reducer {
   } else if (kind === "QUANTILE") {
     if (number >= 0 && number <= 1) return quantile(name, number);
   } else if (kind === "RANDOM_SAMPLE") {
-    if (Number.isInteger(number) && number >= 0 && number <= limits.searchRowsMax) {
-      return sample(name, number);
-    }
+    if (Number.isInteger(number) && number >= 0) return sample(name, number);
   } else if (kind === "FIRST_VALUE") {
     if (args.length === 1) return firstValue(name, null, false);
     const direction = args[3]?.toUpperCase() ?? "ASC";

@@ -2,6 +2,7 @@
 import type { Steps } from "../documents.ts";
 import { ascending, type Compare, merged, Meter, sorted } from "../index/stepwise.ts";
 import type { Hit, Order, ShardHits, ShardQuery, SortKey } from "../query.ts";
+import { mergeFacets } from "./facets.ts";
 
 /** What decides the order of a hit. */
 export type Ranked = Pick<Hit, "key" | "score" | "sortKey">;
@@ -27,11 +28,12 @@ export function comparing(order: Order): Compare<Ranked> {
 
 /** Returns the total and the first `count` hits of all shards, in their final order. */
 export function* mergeHits(
-  { query: { nearest }, order, count }: ShardQuery,
+  { query: { nearest }, order, count, facets }: ShardQuery,
   all: readonly ShardHits[],
 ): Steps<ShardHits> {
   const meter = new Meter();
   const total = all.reduce((sum, shard) => sum + shard.total, 0);
+  if (facets !== undefined) return { total, hits: [], facets: yield* mergeFacets(all, meter) };
   const lists = all.map((shard) => shard.hits);
   if (nearest === null) {
     return { total, hits: yield* merged<Hit>(lists, comparing(order), count, meter) };

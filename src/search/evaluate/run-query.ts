@@ -7,6 +7,7 @@ import type { IndexSnapshot } from "../index/search-index.ts";
 import { merged, Meter, sorted } from "../index/stepwise.ts";
 import type { Hit, Query, ShardHits, ShardQuery, SortKey, TermCounts } from "../query.ts";
 import { nearest as nearestVectors, type ScanPart } from "../vectors/vector-scan.ts";
+import { countFacets } from "./facets.ts";
 import { loadFields } from "./load-fields.ts";
 import { compareValues, comparing, type Ranked } from "./merge-hits.ts";
 import { hasScoredWords, SegmentScores } from "./scores.ts";
@@ -71,6 +72,7 @@ export function* runQuery(
     (needsTermCounts(shardQuery) ? yield* countInSegments(snapshot, segments, filter) : NO_COUNTS);
   const run = new QueryRun(snapshot, shardQuery, allCounts, documents, meter);
   const filters = segments.map((terms) => new SegmentFilter(terms, documents));
+  if (shardQuery.facets !== undefined) return yield* countFacets(filters, shardQuery, documents);
   const candidates =
     nearest === null ? yield* run.findFirst(filters) : yield* run.findNearest(filters, nearest);
   const hits: Hit[] = [];

@@ -25,6 +25,8 @@ const NUMBER_BYTES_MAX = 1_024;
 /** The values of one field. Only the list that suits its type has any. */
 export interface FieldValues {
   isMissing: boolean;
+  /** The first stored value, even if it is invalid. It is null if it is unknown. */
+  stored: Uint8Array | undefined | null;
   readonly texts: Uint8Array[];
   /** A position is a longitude and a latitude. */
   readonly numbers: number[];
@@ -76,7 +78,8 @@ export function* valuesOf(
 }
 
 function noValues(): FieldValues {
-  return { isMissing: true, texts: [], numbers: [], vectors: [], bytes: 0, failure: null };
+  const stored = null;
+  return { isMissing: true, stored, texts: [], numbers: [], vectors: [], bytes: 0, failure: null };
 }
 
 /** Adds the valid values of a field to `into`, until they are too large. */
@@ -94,6 +97,7 @@ function* readField(
     return;
   }
   const stored = field.isIndexed || field.isSortable ? storedValues(field, document) : [];
+  into.stored = stored[0];
   for (const whole of stored) into.bytes += whole.length;
   if (into.bytes > limits.searchDocumentBytesMax) return;
   let count = 0;
@@ -114,7 +118,8 @@ function tooLarge(): string {
   return `The indexed values exceed ${limitText(limits.searchDocumentBytesMax)}`;
 }
 
-function storedValues({ path }: Field, document: StoredDocument): Uint8Array[] {
+/** Returns the value of a hash field, or the JSON text of each match of a path. */
+export function storedValues({ path }: Field, document: StoredDocument): Uint8Array[] {
   if (document.on === "JSON") return document.select(path);
   const value = document.get(path);
   return value === null ? [] : [value];

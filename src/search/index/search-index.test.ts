@@ -86,6 +86,15 @@ test("tags are divided, trimmed and folded as their field says", () => {
   expect(queries.map((query) => fixture.keys(query))).toEqual(["a", "a", "b", "a", "a"]);
 });
 
+test("a JSON tag is trimmed only if its field has a separator", () => {
+  const fixture = new Fixture("ON JSON SCHEMA $.t AS t TAG $.t AS u TAG SEPARATOR ;", {
+    a: { t: "ann" },
+    b: { t: "ann " },
+  });
+  const queries = ["@t:{ann}", "@t:{ann\\ }", "@u:{ann} -@t:{ann}"];
+  expect(queries.map((query) => fixture.keys(query))).toEqual(["a", "b", "b"]);
+});
+
 test("sorting ignores case only in sortable fields without UNF", () => {
   const fixture = new Fixture("SCHEMA t TEXT SORTABLE u TEXT SORTABLE UNF v TAG", {
     a: { t: "a", u: "a", v: "a" },

@@ -23,6 +23,13 @@ export const MISSING = -3;
 export const HAS_VECTOR = -4;
 /** A text that a row refers to: a sort key or the reason of a failure. */
 const LABEL = -5;
+// These are added to the number of a tag field. They let `GROUPBY` count without the documents.
+/** Its text is the stored value of its rows. A value that equals its only tag needs none. */
+export const SPELLING = 0x1_0000;
+/** Its rows would need a spelling that is too long, or one too many. */
+export const UNLISTED = 0x2_0000;
+const SPELLING_BYTES_MAX = 256;
+const SPELLINGS_MAX = 4_096;
 
 /** The link of a stop word. */
 const IGNORED = -2;
@@ -92,6 +99,8 @@ export class Segment {
   readonly #rows = new NumberList();
   /** By field: a row and a label. */
   readonly #sortTexts: (NumberList | undefined)[] = [];
+  /** For each kind of a tag field, the number of its terms, and the latest, which links the rest. */
+  readonly #chains = new Map<number, { count: number; last: number }>();
 
   constructor(definition: IndexDefinition) {
     this.definition = definition;
@@ -130,6 +139,12 @@ export class Segment {
   rowOf(key: Uint8Array, hash?: number): number {
     const term = this.keys.find(0, key, key.length, hash);
     return term === NO_TERM ? -1 : this.keys.linkOf(term);
+  }
+
+  /** Lists the tags of a field, or its terms of the kind `SPELLING` or `UNLISTED`. */
+  *termsOf(kind: number): Generator<number, void, void> {
+    const last = this.#chains.get(kind)?.last ?? NO_TERM;
+    for (let term = last; term !== NO_TERM; term = this.terms.linkOf(term)) yield term;
   }
 
   /** Returns the first value of a numeric or sortable field. */
@@ -198,11 +213,14 @@ export class Segment {
   *#addField(
     row: number,
     at: number,
-    { isMissing, texts, numbers, vectors }: FieldValues,
+    { isMissing, stored, texts, numbers, vectors }: FieldValues,
     words: WordReader,
     meter: Meter,
   ): Steps<void> {
     const field = this.definition.fields[at]!;
+    if (field.type === "TAG" && field.isIndexed && stored !== undefined) {
+      yield* this.#addTags(row, at, field, texts, stored, meter);
+    }
     if (isMissing) {
       if (field.indexesMissing) this.#occur(yield* this.#intern(MISSING, String(at)), row, 0);
       return;
@@ -227,7 +245,6 @@ export class Segment {
     }
     if (!field.isIndexed) return;
     if (field.type === "TEXT") yield* this.#addWords(row, at, field, texts, words, meter);
-    if (field.type === "TAG") yield* this.#addTags(row, at, field, texts, meter);
     if (field.type !== "VECTOR") return;
     this.#occur(yield* this.#intern(HAS_VECTOR, String(at)), row, 0);
     for (const vector of vectors) {
@@ -295,8 +312,11 @@ export class Segment {
     at: number,
     { separator, isCaseSensitive, indexesEmpty }: TagField,
     texts: readonly Uint8Array[],
+    stored: Uint8Array | null,
     meter: Meter,
   ): Steps<void> {
+    const trims = separator !== "";
+    let [count, tag] = [0, ""];
     for (const text of texts) {
       for (let next = 0; next <= text.length;) {
         const found = separator === "" ? -1 : text.indexOf(separator.charCodeAt(0), next);
@@ -304,13 +324,33 @@ export class Segment {
         let end = found < 0 ? text.length : found;
         if (meter.spend(100 + end - start)) yield;
         next = end + 1;
-        while (start < end && isSpace(text[start]!)) start++;
-        while (start < end && isSpace(text[end - 1]!)) end--;
+        if (trims) while (start < end && isSpace(text[start]!)) start++;
+        if (trims) while (start < end && isSpace(text[end - 1]!)) end--;
         if (start === end && !indexesEmpty) continue;
-        const tag = latin1(text.subarray(start, end));
-        this.#occur(yield* this.#intern(at, isCaseSensitive ? tag : foldCase(tag)), row, 0);
+        tag = latin1(text.subarray(start, end));
+        if (!isCaseSensitive) tag = foldCase(tag);
+        this.#occur(yield* this.#internChained(at, tag), row, 0);
+        count++;
       }
     }
+    const spelling = stored === null || stored.length > SPELLING_BYTES_MAX ? null : latin1(stored);
+    if (count === 1 && spelling === (this.definition.on === "JSON" ? `"${tag}"` : tag)) return;
+    const isListed =
+      spelling !== null &&
+      ((this.#chains.get(SPELLING + at)?.count ?? 0) < SPELLINGS_MAX ||
+        this.terms.find(SPELLING + at, stored!, spelling.length) !== NO_TERM);
+    const [kind, text] = isListed ? [SPELLING, spelling] : [UNLISTED, ""];
+    this.terms.addOccurrence(yield* this.#internChained(kind + at, text), row, 0);
+  }
+
+  *#internChained(kind: number, text: string): Steps<number> {
+    const term = yield* this.#intern(kind, text);
+    const { count, last } = this.#chains.get(kind) ?? { count: 0, last: NO_TERM };
+    // Terms are numbered in ascending order.
+    if (term <= last) return term;
+    this.terms.setLink(term, last);
+    this.#chains.set(kind, { count: count + 1, last: term });
+    return term;
   }
 
   /** Returns a term, and leaves room for an occurrence. */

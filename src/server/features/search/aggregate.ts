@@ -72,6 +72,11 @@ function* writeRows(total: number, rows: readonly Row[], reply: ReplyWriter): St
   reply.array(0);
 }
 
+/** A larger `COUNT` is no error, because the other rows follow on the next page. */
+function pageSize({ count }: Pick<Cursor, "count">): number {
+  return Math.min(count, limits.searchRowsMax);
+}
+
 /**
  * Replies with the next page. As in Redis, only a page that is not full ends the cursor.
  *
@@ -84,8 +89,8 @@ async function readPage(
   total?: number,
 ): Promise<LateReply> {
   const cursors = session.server.get(Cursors);
-  const rows = cursor.rows.slice(cursor.position, cursor.position + cursor.count);
-  const isLast = rows.length < cursor.count;
+  const rows = cursor.rows.slice(cursor.position, cursor.position + pageSize(cursor));
+  const isLast = rows.length < pageSize(cursor);
   cursor.position += rows.length;
   if (isLast) cursors.close(id);
   try {
@@ -119,7 +124,7 @@ async function aggregate(session: Session, args: Args): Promise<LateReply> {
     }
     return encodeReply(session, (reply) => writeRows(total, rows, reply));
   }
-  const fitsPage = rows.length < request.cursor.count;
+  const fitsPage = rows.length < pageSize(request.cursor);
   const bytes = fitsPage ? 0 : await runSteps(session, detachRows(rows));
   const cursor = {
     ...request.cursor,
@@ -143,7 +148,7 @@ function findCursor(session: Session, args: Args, missing: string): [id: number,
 
 async function readCursor(session: Session, args: Args): Promise<LateReply> {
   const reader = new WordReader(wordsOf(args, 4));
-  const count = reader.accept("COUNT") ? reader.integer("COUNT", 0, limits.searchRowsMax) : 0;
+  const count = reader.accept("COUNT") ? reader.integer("COUNT") : 0;
   if (!reader.isDone) throw unsupported(`the argument '${reader.next("READ")}' of FT.CURSOR READ`);
   const [id, cursor] = findCursor(session, args, "Cursor not found");
   if (count > 0) cursor.count = count;

@@ -70,6 +70,17 @@ export class Cursors implements FeaturePart {
     this.#open.delete(id);
   }
 
+  /** Returns `cursor_stats` of `FT.INFO`. go-redis reads these four figures by position. */
+  statsOf(indexId: number): Record<string, number> {
+    const all = [...this.#open.values()];
+    return {
+      global_idle: all.length,
+      global_total: all.length,
+      index_capacity: limits.searchCursorsMax,
+      index_total: all.filter(({ cursor }) => cursor.indexId === indexId).length,
+    };
+  }
+
   onServerClosed(): void {
     for (const id of this.#open.keys()) this.close(id);
   }

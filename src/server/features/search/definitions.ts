@@ -16,6 +16,8 @@ import { deleteDocuments } from "./delete-documents.ts";
 import { findIndex, requireAccess, searchCommand, UNKNOWN_INDEX, wordsOf } from "./run-query.ts";
 
 const NO_ALIAS_TARGET = `${UNKNOWN_INDEX} (or name is an alias itself)`;
+/** Redis OM for .NET ignores the error of a drop only with this capital letter. */
+const NOTHING_TO_DROP = "Unknown Index name";
 
 type Change = (session: Session, args: Args, catalog: IndexCatalog) => Promise<void>;
 
@@ -65,9 +67,9 @@ const create: Change = async (session, args, catalog) => {
 };
 
 /** Returns the current form of an index, whose permissions were checked before a wait. */
-function latest(catalog: IndexCatalog, { id }: NamedIndex): NamedIndex {
+function latest(catalog: IndexCatalog, { id }: NamedIndex, unknown = UNKNOWN_INDEX): NamedIndex {
   const index = catalog.all.find((each) => each.id === id);
-  if (index === undefined) throw new SearchError(UNKNOWN_INDEX);
+  if (index === undefined) throw new SearchError(unknown);
   return index;
 }
 
@@ -78,9 +80,9 @@ function drop(keyword: "DD" | "KEEPDOCS"): Change {
     const hasOption = args.count === 3 && args.is(2, keyword);
     if (args.count > 3 || (args.count === 3 && !hasOption && args.length(2) > 0))
       throw new SearchError(SYNTAX_ERROR);
-    const index = findIndex(session, args, 1, UNKNOWN_INDEX);
+    const index = findIndex(session, args, 1, NOTHING_TO_DROP);
     const remove = (): Promise<void> =>
-      catalog.change(() => ({ remove: [latest(catalog, index)] }));
+      catalog.change(() => ({ remove: [latest(catalog, index, NOTHING_TO_DROP)] }));
     await (hasOption === (keyword === "DD") ? deleteDocuments(session, index, remove) : remove());
   };
 }

@@ -10,6 +10,7 @@ import { Cursors } from "./cursors.ts";
 import { dialectParameter } from "./default-dialect.ts";
 import { definitionCommands } from "./definitions.ts";
 import { failureCommands } from "./failures.ts";
+import { facetCommands } from "./facets.ts";
 import { infoCommands } from "./info.ts";
 import { searchCommands } from "./search.ts";
 
@@ -29,6 +30,7 @@ export const searchFeature: Feature = {
     ...definitionCommands,
     ...searchCommands,
     ...aggregateCommands,
+    ...facetCommands,
     ...infoCommands,
     ...failureCommands,
   ],

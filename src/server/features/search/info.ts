@@ -12,6 +12,7 @@ import type { SessionCommand } from "../../core/command-entry.ts";
 import { type LateReply, runAdminOperation } from "../../core/deferred-replies.ts";
 import type { Session } from "../../core/session.ts";
 import { IndexCatalog, type NamedIndex } from "./catalog.ts";
+import { Cursors } from "./cursors.ts";
 import { dialectParameter } from "./default-dialect.ts";
 import {
   askShards,
@@ -117,7 +118,7 @@ async function info(session: Session, args: Args): Promise<LateReply> {
     indexing: 0,
     percent_indexed: new Double(1),
     gc_stats: {},
-    cursor_stats: {},
+    cursor_stats: session.server.get(Cursors).statsOf(index.id),
     ...(stopWords !== null && { stopwords_list: stopWords }),
     total_index_memory_sz_mb: new Double(sum("bytes") / 2 ** 20),
     "Index Errors": {

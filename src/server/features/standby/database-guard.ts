@@ -26,7 +26,7 @@ interface ImportLock {
 /** The commands that return data although they are not data commands. */
 export const READS: ReadonlySet<string> = new Set([
   ...["kv.changes", "kv.follow|part", "sync", "psync"],
-  ...["ft.search", "ft.aggregate", "ft.info"],
+  ...["ft.search", "ft.aggregate", "ft.info", "ft.tagvals", "kv.facets"],
 ]);
 /** Counts include expired keys anyway, and a consumer of changes also gets the restored TTLs. */
 const IGNORE_LOCKS: ReadonlySet<string> = new Set(["dbsize", "kv.changes", "sync", "psync"]);
