@@ -1,6 +1,7 @@
 // The functions and operators of the expressions in `APPLY` and `FILTER`.
 import { distanceMeters } from "../../commands/geo/distance.ts";
 import { SearchError } from "../documents.ts";
+import { Substring } from "../text/substring.ts";
 import { checkStringLength } from "./budget.ts";
 import { DAY_SECONDS, formatTime, parseTime, type UtcTime, utcTimeOf } from "./times.ts";
 import { compareValues, isList, isTrue, numberText, toNumber, type Value } from "./values.ts";
@@ -70,28 +71,9 @@ function substring([value, from, count]: readonly Value[]): string {
   return whole.slice(start, length < 0 ? length : start + length);
 }
 
-/**
- * Counts occurrences, including overlapping ones, with the algorithm of Knuth, Morris and Pratt.
- * `indexOf` can take quadratic time.
- */
 function occurrences(whole: string, part: string): number {
-  if (part === "") return whole.length + 1;
-  const borders = new Int32Array(part.length + 1);
-  const extend = (matched: number, code: number): number => {
-    while (matched > 0 && part.charCodeAt(matched) !== code) matched = borders[matched]!;
-    return part.charCodeAt(matched) === code ? matched + 1 : 0;
-  };
-  for (let at = 1; at < part.length; at++) {
-    borders[at + 1] = extend(borders[at]!, part.charCodeAt(at));
-  }
-  let count = 0;
-  for (let at = 0, matched = 0; at < whole.length; at++) {
-    matched = extend(matched, whole.charCodeAt(at));
-    if (matched < part.length) continue;
-    count++;
-    matched = borders[matched]!;
-  }
-  return count;
+  const bytes = Buffer.from(whole, "latin1");
+  return new Substring(Buffer.from(part, "latin1")).countIn(bytes, 0, bytes.length);
 }
 
 function format(args: readonly Value[]): string {

@@ -10,6 +10,7 @@ import { ascending, type Meter, sorted } from "../index/stepwise.ts";
 import { NO_TERM, OccurrenceReader, type TermTable } from "../index/term-table.ts";
 import type { Match, QueryNode, TextFields } from "../query.ts";
 import { isNear, matchesWildcard } from "../text/patterns.ts";
+import { Substring } from "../text/substring.ts";
 import { foldCase, stemOf } from "../text/words.ts";
 
 export type TermNode = Extract<QueryNode, { kind: "word" | "fuzzy" | "tags" }>;
@@ -183,6 +184,7 @@ export class SegmentTerms {
     const { meter } = this;
     const pattern = Buffer.from(text, "latin1");
     const { length } = pattern;
+    const infix = match === "infix" ? new Substring(pattern) : null;
     const cost = typeof match === "number" ? 3 ** match * 4 : match === "infix" ? 12 : 2;
     const groups: TermGroup[] = [];
     for (let term = 0, last = table.count * table.stride; term < last; term += table.stride) {
@@ -196,7 +198,7 @@ export class SegmentTerms {
       else if (match === "wildcard") {
         isMatch = yield* matchesWildcard(pattern, pool, start, end, meter);
       } else if (end - start < length) isMatch = false;
-      else if (match === "infix") isMatch = table.textOf(term).includes(text);
+      else if (infix !== null) isMatch = infix.countIn(pool, start, end) > 0;
       else
         isMatch = equalBytes(pool, match === "prefix" ? start : end - length, pattern, 0, length);
       if (!isMatch || (yield* this.countRows([term])) === 0) continue;
