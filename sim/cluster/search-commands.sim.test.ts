@@ -382,7 +382,14 @@ test("a user needs read access to every prefix, in the selector of the command",
   const wider = "FT.CREATE wide PREFIX 2 b: c: SCHEMA a TAG";
   expect(await as("+@all ~b:*", wider)).toEqual([denied]);
   expect(await as("+@all -@search ~*", KEYS)).toEqual([denied]);
-  expect(await as("+@all %R~b:*", "FT.DROPINDEX books DD")).toEqual([denied]);
+  expect(await as("+@all %R~b:* %W~b:*", "FT.ALIASADD live books")).toEqual(["OK"]);
+  const changes = [
+    ...["FT.DROPINDEX books", "FT.DROPINDEX books DD", "FT.DROP books KEEPDOCS"],
+    ...["FT.ALTER books SCHEMA ADD a TAG", "FT.CREATE more PREFIX 1 b: SCHEMA a TAG"],
+    ...["FT.ALIASADD other books", "FT.ALIASUPDATE live books", "FT.ALIASDEL live"],
+  ];
+  expect(await as("+@all %R~b:*", ...changes)).toEqual(changes.map(() => denied));
+  expect(await as("+@all %R~b:*", CREATE)).toEqual(["Index already exists"]);
   expect(await last(KEYS)).toEqual(["2", "b:1", "b:2"]);
 });
 

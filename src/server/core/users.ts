@@ -71,8 +71,8 @@ export interface SessionUser {
   accepts(password: Uint8Array): boolean;
   /** Whether one of the user's selectors allows both the command `by` and reading all keys. */
   mayReadAll(by: CommandLine): boolean;
-  /** Like `mayReadAll`, for all keys that start with one of the prefixes (latin1 strings). */
-  mayReadPrefixes(prefixes: readonly string[], by: CommandLine): boolean;
+  /** Like `mayReadAll`, for all keys with one of the prefixes (latin1), and optionally writes. */
+  mayUsePrefixes(prefixes: readonly string[], by: CommandLine, writes: boolean): boolean;
   /**
    * Whether the user may read a key.
    *
@@ -158,7 +158,7 @@ export const UNRESTRICTED_USER: SessionUser = {
   loginDigest: "",
   accepts: () => true,
   mayReadAll: () => true,
-  mayReadPrefixes: () => true,
+  mayUsePrefixes: () => true,
   mayRead: () => true,
   mayAccessChannel: () => true,
 };

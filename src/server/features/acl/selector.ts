@@ -90,14 +90,14 @@ export class Selector {
   }
 
   /**
-   * Whether every key with a prefix may be read. Only a pattern that consists of a literal and `*`
-   * proves that.
+   * Whether an `access` bit is granted for every key with a prefix. Only a pattern that consists of
+   * a literal and `*` proves that.
    */
-  mayReadPrefix(prefix: string): boolean {
+  mayUsePrefix(access: number, prefix: string): boolean {
     if (this.#allKeys) return true;
-    return this.#keys.some(({ text, access }) => {
-      const literal = PREFIX_PATTERN.exec(text)?.[1]?.replaceAll(/\\(.)/gs, "$1");
-      return literal !== undefined && (access & KeyAccess.read) !== 0 && prefix.startsWith(literal);
+    return this.#keys.some((pattern) => {
+      const literal = PREFIX_PATTERN.exec(pattern.text)?.[1]?.replaceAll(/\\(.)/gs, "$1");
+      return literal !== undefined && (pattern.access & access) !== 0 && prefix.startsWith(literal);
     });
   }
 

@@ -93,10 +93,12 @@ export class AclUser implements SessionUser {
     );
   }
 
-  mayReadPrefixes(prefixes: readonly string[], { entry, args }: CommandLine): boolean {
+  mayUsePrefixes(prefixes: readonly string[], by: CommandLine, writes: boolean): boolean {
+    const needed = writes ? [KeyAccess.read, KeyAccess.write] : [KeyAccess.read];
     return this.#selectors.some(
       (selector) =>
-        selector.mayRun(entry, args) && prefixes.every((prefix) => selector.mayReadPrefix(prefix)),
+        selector.mayRun(by.entry, by.args) &&
+        needed.every((access) => prefixes.every((prefix) => selector.mayUsePrefix(access, prefix))),
     );
   }
 

@@ -54,11 +54,13 @@ function requireMemory({ server }: Session): void {
 const create: Change = async (session, args, catalog) => {
   if (session.state.database !== 0) throw new SearchError("Cannot create index on db != 0");
   const [name, definition] = [newNameOf(args), parseDefinition(wordsOf(args, 2))];
-  requireAccess(session, args, definition);
+  requireAccess(session, args, definition, false);
   if (definition.skipsInvalid && !session.server.level.supports("indexFailures"))
     throw new SearchError(UPGRADE_REQUIRED);
   await catalog.change((id) => {
     if (catalog.find(name) !== undefined) throw new SearchError("Index already exists");
+    // An application that only reads may still ensure at its start that the index exists.
+    requireAccess(session, args, definition);
     if (catalog.all.length >= limits.searchIndexesMax)
       throw new SearchError(`ERR a cluster can have at most ${limits.searchIndexesMax} indexes`);
     requireMemory(session);

@@ -20,7 +20,7 @@ import {
   type ShardRequest,
 } from "../../../search/shard-requests.ts";
 import { echoed } from "../../commands/family.ts";
-import type { SessionCommand } from "../../core/command-entry.ts";
+import type { CommandEntry, SessionCommand } from "../../core/command-entry.ts";
 import { type LateReply, replyLater } from "../../core/deferred-replies.ts";
 import { logsReads } from "../../core/reads.ts";
 import type { Session } from "../../core/session.ts";
@@ -65,8 +65,8 @@ export function searchCommand(
       } catch (error) {
         entry.failedCalls++;
         if (error instanceof SearchError) throw new DbError("REFUSED", error.message);
-        const isQuery = entry.description.flags.includes("readonly");
-        if (!isQuery || error instanceof DbError || error instanceof InvariantError) throw error;
+        if (changesIndex(entry) || error instanceof DbError || error instanceof InvariantError)
+          throw error;
         server.report("error", "internal error in search", { error: describeFault(error) });
         throw new DbError("REFUSED", INTERNAL_ERROR);
       } finally {
@@ -85,7 +85,7 @@ export function wordsOf(args: Args, from: number): string[] {
  * Returns the index that the argument `at` of the current command names, directly or by an alias.
  *
  * @param unknown The error if there is none. The default is that of Redis's queries.
- * @throws SearchError if there is none, or if the session may not read it.
+ * @throws SearchError if there is none, or if the session may not use it.
  */
 export function findIndex(session: Session, args: Args, at = 1, unknown?: string): NamedIndex {
   if (session.state.database !== 0) throw new SearchError("ERR search works only in database 0");
@@ -95,17 +95,36 @@ export function findIndex(session: Session, args: Args, at = 1, unknown?: string
   return index;
 }
 
-/** Whether the user may run the current command on every key that the index can contain. */
-export function mayAccess(session: Session, args: Args, { prefixes }: IndexDefinition): boolean {
-  return session.state.user.mayReadPrefixes(prefixes, { entry: session.lastEntry!, args });
+/**
+ * Whether the user may run the current command on every key that the index can contain.
+ *
+ * @param writes Whether it must also be allowed to write them. By default, only a query need not.
+ */
+export function mayAccess(
+  { state, lastEntry }: Session,
+  args: Args,
+  { prefixes }: IndexDefinition,
+  writes: boolean = changesIndex(lastEntry!),
+): boolean {
+  return state.user.mayUsePrefixes(prefixes, { entry: lastEntry!, args }, writes);
 }
 
 /** @throws SearchError unless {@link mayAccess} is true. */
-export function requireAccess(session: Session, args: Args, definition: IndexDefinition): void {
-  if (mayAccess(session, args, definition)) return;
+export function requireAccess(
+  session: Session,
+  args: Args,
+  definition: IndexDefinition,
+  writes: boolean = changesIndex(session.lastEntry!),
+): void {
+  if (mayAccess(session, args, definition, writes)) return;
   const patterns = definition.prefixes.map((prefix) => `${prefix}*`);
   session.server.users.noteKeyDenial(session, patterns.join(" "));
-  throw new SearchError("NOPERM No permissions to read all keys with the prefixes of the index");
+  const use = writes ? "read and write" : "read";
+  throw new SearchError(`NOPERM No permissions to ${use} all keys with the prefixes of the index`);
+}
+
+function changesIndex({ description }: CommandEntry): boolean {
+  return !description.flags.includes("readonly");
 }
 
 /** Returns one answer per shard. Together, they cover every slot once. */
