@@ -1,10 +1,9 @@
 // Reads hashes and JSON documents from their records, for indexing and for replies.
 import { Buffer } from "node:buffer";
 import { viewOf } from "../base/bytes.ts";
-import { InvariantError } from "../base/invariant.ts";
 import { limits } from "../base/limits/limits.ts";
 import { JsonBudget, JsonCommandError } from "../commands/json/budget.ts";
-import { OpenDocument } from "../commands/json/document.ts";
+import { type JsonSlot, OpenDocument } from "../commands/json/document.ts";
 import { parsePath } from "../commands/json/path.ts";
 import { select } from "../commands/json/select.ts";
 import type { Keyspace, Ref } from "../storage/keyspace.ts";
@@ -41,7 +40,7 @@ export function storedDocument(on: IndexDefinition["on"], record: DocumentRecord
   return on === "HASH" ? new StoredHash(record) : new StoredJson(record);
 }
 
-class StoredHash implements HashDocument {
+export class StoredHash implements HashDocument {
   readonly on = "HASH";
   readonly #record: DocumentRecord;
 
@@ -49,10 +48,11 @@ class StoredHash implements HashDocument {
     this.#record = record;
   }
 
-  get(field: string): Uint8Array | null {
+  /** A value that is longer than `bytesMax` is cut off there. */
+  get(field: string, bytesMax: number = Infinity): Uint8Array | null {
     const hash = this.#open(this.#record.keyspace.hashes.get(0), this.#record.find());
     const name = Buffer.from(field, "latin1");
-    return hash.find(name, viewOf(name), 0, name.length) ? valueOf(hash) : null;
+    return hash.find(name, viewOf(name), 0, name.length) ? valueOf(hash, bytesMax) : null;
   }
 
   *entries(): Steps<(readonly [name: string, value: Uint8Array])[]> {
@@ -92,17 +92,18 @@ class StoredHash implements HashDocument {
   }
 }
 
-function valueOf({ bytes, valueOffset, valueLength }: HashValue): Uint8Array {
-  return Buffer.from(bytes.subarray(valueOffset, valueOffset + valueLength));
+function valueOf({ bytes, valueOffset, valueLength }: HashValue, bytesMax = Infinity): Uint8Array {
+  return Buffer.from(bytes.subarray(valueOffset, valueOffset + Math.min(valueLength, bytesMax)));
 }
 
-/** Limits the work for one JSONPath, which cannot run in steps. */
-class PathBudget extends JsonBudget {
-  #left = limits.searchPathWorkMax;
+/** Limits the work for JSONPaths. */
+export class PathBudget extends JsonBudget {
+  total = 0;
+  max: number = limits.searchPathWorkMax;
 
   override spend(elements: number): void {
     super.spend(elements);
-    if ((this.#left -= elements) < 0)
+    if ((this.total += elements) > this.max)
       throw new SearchError("ERR a JSONPath needs too much work for this document");
   }
 }
@@ -122,11 +123,10 @@ class StoredJson implements JsonDocument {
     map.open(0, key, viewOf(key), 0, key.length, ref);
     try {
       const { steps } = parsePath(path, budget);
-      const { root, pieces } = new OpenDocument(map, budget);
-      return select(root, steps).map((slot) => {
-        const text = pieces.shortElementsOf(slot.content) ?? slot.text();
+      return select(new OpenDocument(map, budget).root, steps).map((slot) => {
+        const text = textOf(slot);
         budget.chargeOutput(text.length);
-        return typeof text === "string" ? Buffer.from(text, "latin1") : text;
+        return text;
       });
     } catch (error) {
       throw error instanceof JsonCommandError ? new SearchError(error.message) : error;
@@ -134,29 +134,8 @@ class StoredJson implements JsonDocument {
   }
 }
 
-/** Copies the fields that an index needs, so that indexing them does not touch the keyspace. */
-export function indexedPartOf(
-  document: StoredDocument,
-  { fields }: IndexDefinition,
-): StoredDocument {
-  if (document.on === "HASH") {
-    const values = new Map(fields.map(({ path }) => [path, document.get(path)]));
-    return {
-      on: "HASH",
-      get: (field) => values.get(field) ?? null,
-      entries() {
-        throw new InvariantError("an index reads only its own fields");
-      },
-    };
-  }
-  try {
-    const values = new Map(fields.map(({ path }) => [path, document.select(path)]));
-    return { on: "JSON", select: (path) => values.get(path) ?? [] };
-  } catch (error) {
-    if (!(error instanceof SearchError)) throw error;
-    const fail = (): never => {
-      throw error;
-    };
-    return { on: "JSON", select: fail };
-  }
+/** Returns the JSON text of a value, of which a long one may be cut off after `bytesMax`. */
+export function textOf(slot: JsonSlot, bytesMax: number = Infinity): Uint8Array {
+  const elements = slot.document.pieces.shortElementsOf(slot.content);
+  return elements ?? Buffer.from(slot.text().slice(0, bytesMax), "latin1");
 }

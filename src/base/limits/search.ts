@@ -79,8 +79,10 @@ export const searchLimits: Record<SearchLimit, Limit> = {
   searchPathWorkMax: {
     value: 1_000_000,
     unit: "number",
-    description: "Work for one JSONPath in one searched document, as for `command-work-max`.",
-    whenExceeded: "The document is not indexed, or the query that returns it fails.",
+    description:
+      "Work for one JSONPath in one document, as for `command-work-max`. " +
+      "All paths of an index may do twice as much.",
+    whenExceeded: "`KV.INDEXFAILURES` lists the document, or the query that returns it fails.",
   },
   searchListedFailuresMax: {
     value: 10_000,

@@ -6,6 +6,7 @@ import { injectedBugs } from "../../base/injected-bugs.ts";
 import { limits } from "../../base/limits/limits.ts";
 import { SLOT_COUNT, slotOf } from "../../base/slot.ts";
 import type { IndexDefinition } from "../../search/definition.ts";
+import { DocumentCopy } from "../../search/document-copy.ts";
 import type { Steps } from "../../search/documents.ts";
 import { describeFault } from "../../search/faults.ts";
 import { SearchIndex } from "../../search/index/search-index.ts";
@@ -46,6 +47,8 @@ export class Indexer {
   #change: Steps<void> | null = null;
   #isChangeNeeded = false;
   #changedKey: string | null = null;
+  /** The key whose copy has paused last. It is reset if that copy is no longer valid. */
+  #copiedKey: string | null = null;
 
   constructor(reader: KeyReader, definition: IndexDefinition, index?: SearchIndex) {
     this.#reader = reader;
@@ -113,7 +116,9 @@ export class Indexer {
       const slot = slotOf(arena.views[ref >>> 16]!, arena.keyOffset(ref), arena.keyLength(ref));
       if (this.#isAheadOfScan(slot)) return false;
     }
-    this.#dirty.add(keyStringOf(store, ref));
+    const key = keyStringOf(store, ref);
+    this.#dirty.add(key);
+    if (key === this.#copiedKey) this.#copiedKey = null;
     if (this.#dirty.size > limits.searchDirtyKeysMax) {
       // So many keys are in nearly all slots, and finding their slots would take long.
       this.#dirty = new Set();
@@ -129,6 +134,7 @@ export class Indexer {
   #markSlots(slots: Iterable<number>): void {
     const stale = (this.#stale ??= new Uint8Array(SLOT_COUNT));
     const unscanned = (this.#unscanned ??= new Uint8Array(SLOT_COUNT));
+    this.#copiedKey = null;
     for (const slot of slots) {
       stale[slot] = unscanned[slot] = 1;
       if (slot === this.#scanAt.slot) this.#scanAt.hash = 0;
@@ -138,7 +144,10 @@ export class Indexer {
 
   /** Sets the time for which the index must be current. */
   setTime(nowMs: number): void {
-    if (nowMs < this.#nowMs) for (const key of this.#expired) this.#dirty.add(key);
+    if (nowMs < this.#nowMs) {
+      for (const key of this.#expired) this.#dirty.add(key);
+      this.#copiedKey = null;
+    }
     this.#nowMs = nowMs;
   }
 
@@ -251,31 +260,41 @@ export class Indexer {
     while (keys.length > 0) {
       const loaded = yield* this.#reader.load(keys, this.definition.on, cold);
       for (const key of keys.splice(0, loaded)) {
-        let waits = 0;
-        for (let next; (next = this.#indexKey(key, cold.has(key), waits++)) !== null;) yield next;
+        yield* this.#indexKey(key, cold.has(key));
         yield;
       }
     }
   }
 
-  /** Reads a key, and begins to replace its row. Returns a promise if it must be called again. */
-  #indexKey(key: string, wasCold: boolean, waits: number): Promise<void> | null {
+  /** Reads a key, and begins to replace its row. A key that changes meanwhile stays dirty. */
+  *#indexKey(key: string, wasCold: boolean): Steps<void> {
     const bytes = Buffer.from(key, "latin1");
     const slot = slotOf(viewOf(bytes), 0, bytes.length);
-    // A key ahead of the scan must have no row, because its changes are not recorded.
-    const isSkipped = this.#isAheadOfScan(slot) || !this.#reader.store.ownership.has(slot);
-    const state: KeyState | Promise<void> | null = isSkipped
-      ? NO_DOCUMENT
-      : unlessCorrupt(() => this.#reader.read(bytes, this.definition, this.#nowMs, wasCold, waits));
-    if (state instanceof Promise) return state;
+    let [copy, nowMs, waits] = [new DocumentCopy(this.definition), this.#nowMs, 0];
+    const read = (): KeyState | Promise<void> =>
+      this.#reader.read(bytes, copy, nowMs, wasCold, waits);
+    let state: KeyState | Promise<void> | null;
+    for (;;) {
+      // A key ahead of the scan must have no row, because its changes are not recorded.
+      const isSkipped = this.#isAheadOfScan(slot) || !this.#reader.store.ownership.has(slot);
+      state = isSkipped ? NO_DOCUMENT : unlessCorrupt(read);
+      if (state instanceof Promise) {
+        yield state;
+        [copy, nowMs, waits] = [new DocumentCopy(this.definition), this.#nowMs, waits + 1];
+        continue;
+      }
+      if (state === null || state.document !== undefined) break;
+      this.#copiedKey = key;
+      yield;
+      if (this.#copiedKey === null) return;
+    }
     const wasDirty = this.#dirty.delete(key);
     const { document, deadlineMs, hasExpired } = state ?? NO_DOCUMENT;
     if (state === null) this.corruptReads++;
     setMember(this.#unreadableKeys, key, state === null);
     setMember(this.#expired, key, hasExpired);
     if (document === null) this.index.remove(key);
-    else this.#beginChange(this.index.put(key, slot, deadlineMs, document), wasDirty, key);
-    return null;
+    else this.#beginChange(this.index.put(key, slot, deadlineMs, document!), wasDirty, key);
   }
 
   #isAheadOfScan(slot: number): boolean {

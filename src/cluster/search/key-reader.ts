@@ -4,8 +4,8 @@ import { Buffer } from "node:buffer";
 import { viewOf } from "../../base/bytes.ts";
 import { limits } from "../../base/limits/limits.ts";
 import type { IndexDefinition } from "../../search/definition.ts";
+import type { DocumentCopy } from "../../search/document-copy.ts";
 import type { Steps, StoredDocument } from "../../search/documents.ts";
-import { indexedPartOf, storedDocument } from "../../search/stored-documents.ts";
 import { NEVER } from "../../storage/collections/element-expiries.ts";
 import { coldLeavesIn } from "../../storage/disk/leaf-walk.ts";
 import { NO_EXPIRY, RecordType, type Ref, type ScanPosition } from "../../storage/keyspace.ts";
@@ -19,8 +19,8 @@ const LOAD_BYTES_MAX = 512 * 1024;
 
 /** What an index needs to know about a key at some time. */
 export interface KeyState {
-  /** Null if the key is missing, has expired or has another type. */
-  readonly document: StoredDocument | null;
+  /** Null if the key is missing, has expired or has another type. Undefined until it is copied. */
+  readonly document: StoredDocument | null | undefined;
   /** The next time at which the key or a field expires, or `Infinity`. */
   readonly deadlineMs: number;
   /** Whether the key or a field has expired, but is still stored. */
@@ -127,7 +127,7 @@ export class KeyReader {
   }
 
   /**
-   * Reads a key. Returns a promise if it must be read again when a page of its value has arrived.
+   * Takes one step of a copy. Returns a promise if a new copy must begin when a page has arrived.
    *
    * @param wasCold Whether the value is in the cache only because {@link load} has put it there.
    * @param waits The number of promises that this key has had.
@@ -135,7 +135,7 @@ export class KeyReader {
    */
   read(
     key: Uint8Array,
-    definition: IndexDefinition,
+    copy: DocumentCopy,
     nowMs: number,
     wasCold: boolean,
     waits: number,
@@ -146,19 +146,19 @@ export class KeyReader {
     store.hashKey(view, 0, key.length);
     const root = store.rootOf(database, store.slot);
     let ref = store.table.find(root, store.keyHash, view, 0, key.length);
-    if (ref === 0 || !this.#mayBeDocument(ref, definition.on)) return NO_DOCUMENT;
+    if (ref === 0 || !this.#mayBeDocument(ref, copy.definition.on)) return NO_DOCUMENT;
     const isCold = arena.isCold(ref);
     if (isCold) ref = residency!.loadValue(database, ref, residency!.entryOf(ref));
     if (isCold || wasCold) arena.words[ref >>> 16]![(ref & 0xffff) << 2]! &= ~FLAG_USED;
     if (arena.typeOf(ref) === RecordType.string) return NO_DOCUMENT;
-    if (keyspace.pages?.hasPages !== true) return this.#stateOf(key, ref, definition, nowMs);
+    if (keyspace.pages?.hasPages !== true) return this.#stateOf(key, ref, copy, nowMs);
     let state = NO_DOCUMENT;
     const attempt = { waits: waits < limits.pageWaitsMax, leavesMax: Infinity };
-    const run = (): void => void (state = this.#stateOf(key, ref, definition, nowMs));
+    const run = (): void => void (state = this.#stateOf(key, ref, copy, nowMs));
     return keyspace.pages.attempt(attempt, run) ?? state;
   }
 
-  #stateOf(key: Uint8Array, ref: Ref, definition: IndexDefinition, nowMs: number): KeyState {
+  #stateOf(key: Uint8Array, ref: Ref, copy: DocumentCopy, nowMs: number): KeyState {
     const { store, keyspace } = this;
     if (store.isExpired(ref, nowMs)) return { ...NO_DOCUMENT, hasExpired: true };
     const expireAt = store.arena.expireAt(ref);
@@ -169,8 +169,8 @@ export class KeyReader {
       if (nextMs !== NEVER) deadlineMs = Math.min(deadlineMs, nextMs);
       hasExpired = store.elementExpiries.earliest(ref) <= nowMs;
     }
-    const stored = storedDocument(definition.on, { keyspace, key, nowMs, find: () => ref });
-    return { document: indexedPartOf(stored, definition), deadlineMs, hasExpired };
+    const document = copy.step({ keyspace, key, nowMs, find: () => ref });
+    return { document, deadlineMs, hasExpired };
   }
 }
 

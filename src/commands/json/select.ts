@@ -14,6 +14,22 @@ export function select(root: JsonSlot, steps: readonly PathStep[]): JsonSlot[] {
   return new Selection(root).from(root, steps);
 }
 
+/** Receives the values of {@link selectInSteps}. */
+export interface SlotVisitor {
+  visit(slot: JsonSlot): void;
+  /** Whether it is time for a pause. */
+  isDue(): boolean;
+}
+
+/** Like {@link select}, with pauses, during which the document must not change. */
+export function selectInSteps(
+  root: JsonSlot,
+  steps: readonly PathStep[],
+  visitor: SlotVisitor,
+): Generator<undefined, void, void> {
+  return new Selection(root).walk(root, steps, 0, visitor);
+}
+
 class Selection {
   readonly #root: JsonSlot;
   readonly #budget: JsonBudget;
@@ -36,6 +52,34 @@ class Selection {
       slots = found;
     }
     return slots;
+  }
+
+  *walk(
+    slot: JsonSlot,
+    steps: readonly PathStep[],
+    at: number,
+    visitor: SlotVisitor,
+  ): Generator<undefined, void, void> {
+    const step = steps[at];
+    if (step === undefined) return visitor.visit(slot);
+    const { container } = slot;
+    if (container === null) return;
+    const isDescent = step.kind === "descent";
+    if (isDescent) yield* this.walk(slot, steps, at + 1, visitor);
+    const takesAll = isDescent || step.kind === "children" || step.kind === "filter";
+    // The elements of an array are read one by one, because there can be very many.
+    const found = takesAll
+      ? container.isArray
+        ? null
+        : container.slots()
+      : this.from(slot, [step]);
+    for (let next = 0; next < (found?.length ?? container.size); next++) {
+      const child = found?.[next] ?? container.at(next)!;
+      if (takesAll) this.#budget.spend(1);
+      if (step.kind !== "filter" || this.#holds(step.condition, child))
+        yield* this.walk(child, steps, isDescent ? at : at + 1, visitor);
+      if (visitor.isDue()) yield;
+    }
   }
 
   #step(container: JsonContainer, step: PathStep, found: JsonSlot[]): void {

@@ -1,5 +1,6 @@
 // Takes the values of the indexed fields from a hash or a JSON document, and checks them.
 import { Buffer } from "node:buffer";
+import { createHash } from "node:crypto";
 import { latin1 } from "../../base/bytes.ts";
 import { limitText } from "../../base/limits/limit.ts";
 import { limits } from "../../base/limits/limits.ts";
@@ -19,8 +20,14 @@ const CLOSE_BRACKET = 0x5d;
 const OPEN_BRACE = 0x7b;
 const CLOSE_BRACE = 0x7d;
 /** What each further value of a field adds to a document's size. This bounds word positions. */
-const VALUE_BYTES = 8;
+export const VALUE_BYTES = 8;
 const NUMBER_BYTES_MAX = 1_024;
+const DIGESTED_BYTES_MIN = 256;
+
+/** 96 bits of a cryptographic hash. */
+export type Digest = readonly [number, number];
+/** It equals no digest, not even itself. */
+const NO_DIGEST: Digest = [NaN, NaN];
 
 /** The values of one field. Only the list that suits its type has any. */
 export interface FieldValues {
@@ -50,6 +57,7 @@ export function* valuesOf(
   document: StoredDocument,
   meter: Meter,
 ): Steps<RowValues> {
+  const causedBy = ({ name }: Field): string => (skipsInvalid ? ` with field ${name}` : "");
   const all: FieldValues[] = [];
   let failure: string | null = null;
   let bytes = 0;
@@ -58,16 +66,16 @@ export function* valuesOf(
     try {
       yield* readField(field, document, values, meter);
     } catch (error) {
-      // A JSONPath can need too much work for one document.
+      // A JSONPath can need too much work, or select too much.
       if (!(error instanceof SearchError)) throw error;
-      values = { ...noValues(), failure: error.message };
+      values = { ...noValues(), failure: error.message + causedBy(field) };
     }
     all.push(values);
     failure ??= values.failure;
     if ((bytes += values.bytes) > limits.searchDocumentBytesMax) {
       const largest = all.reduce((a, b) => (b.bytes > a.bytes ? b : a));
       const at = all.indexOf(largest);
-      failure ??= tooLarge() + (skipsInvalid ? ` with field ${fields[at]!.name}` : "");
+      failure ??= tooLarge() + causedBy(fields[at]!);
       bytes -= largest.bytes;
       all[at] = noValues();
     }
@@ -114,7 +122,8 @@ function* readField(
     (into.failure === null ? stored.length : into.texts.length + into.numbers.length) === 0;
 }
 
-function tooLarge(): string {
+/** The reason of a failure because of `searchDocumentBytesMax`. */
+export function tooLarge(): string {
   return `The indexed values exceed ${limitText(limits.searchDocumentBytesMax)}`;
 }
 
@@ -205,4 +214,29 @@ export function firstText(field: Exclude<Field, VectorField>, from: StoredDocume
     }
   }
   return null;
+}
+
+/** Returns two numbers that identify the values, or `NO_DIGEST` if indexing them is as cheap. */
+export function* digestOf({ fields, failure }: RowValues, meter: Meter): Steps<Digest> {
+  if (fields.reduce((sum, { bytes }) => sum + bytes, 0) < DIGESTED_BYTES_MIN) return NO_DIGEST;
+  const hash = createHash("sha256").update(JSON.stringify(failure));
+  for (const { isMissing, texts, numbers, vectors } of fields) {
+    const shape = [Number(isMissing), texts.length, numbers.length, vectors.length];
+    hash.update(
+      new Float64Array(
+        shape.concat(
+          numbers,
+          texts.map(({ length }) => length),
+        ),
+      ),
+    );
+    for (const values of [texts, vectors]) {
+      for (const value of values) {
+        hash.update(value);
+        if (meter.spend(20 + (value.byteLength >> 2))) yield;
+      }
+    }
+  }
+  const bytes = hash.digest();
+  return [bytes.readUIntLE(0, 6), bytes.readUIntLE(6, 6)];
 }

@@ -189,6 +189,26 @@ test("a large document is indexed in steps, and appears at their end", () => {
   expect([fixture.keys("old"), fixture.keys('"wuu0 wuu1"')]).toEqual(["", "a"]);
 });
 
+test("a row stays if its values and its deadline are unchanged, unless it is compacted", () => {
+  const t = distinctWords(100);
+  const fixture = new Fixture("SKIPINVALID SCHEMA t TEXT u TEXT n NUMERIC", { a: { t, n: "1" } });
+  const { index } = fixture;
+  const appends = (values: Values, deadlineMs = Infinity): boolean => {
+    const [before] = index.snapshot().views;
+    finish(fixture.put("a", values, 0, deadlineMs));
+    return index.snapshot().views[0] !== before;
+  };
+  expect(appends({ t, n: "1", other: "x" })).toBe(false);
+  const changes = [{ t, n: "2" }, { t }, { t, n: "x" }, { u: t }, { u: t, t: "" }, { t: `${t}x` }];
+  for (const values of changes) expect([appends(values), appends(values)]).toEqual([true, false]);
+  expect([appends({ t }, 5), appends({ t }, 6), appends({ t }, 6)]).toEqual([true, true, false]);
+  finish(fixture.put("b", { t }));
+  for (let at = 0; !index.needsCompaction; at++) appends({ t }, at);
+  expect(index.keysToCompact(1)).toEqual(["b"]);
+  finish(fixture.put("b", { t }));
+  expect(index.keysToCompact(9)).toEqual(["a"]);
+});
+
 test("an unfinished put yields to a removal, a split and another put", () => {
   const fixture = new Fixture("SCHEMA t TEXT", { a: { t: "old" } });
   const begin = (key: string): Steps<void> => {

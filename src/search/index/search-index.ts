@@ -5,7 +5,7 @@ import { limits } from "../../base/limits/limits.ts";
 import type { IndexDefinition } from "../definition.ts";
 import type { Steps, StoredDocument } from "../documents.ts";
 import { WordReader } from "../text/words.ts";
-import { valuesOf } from "./field-values.ts";
+import { digestOf, valuesOf } from "./field-values.ts";
 import { LiveRows, type SegmentView } from "./live-rows.ts";
 import { nextRow } from "./row-sets.ts";
 import { Segment } from "./segment.ts";
@@ -79,7 +79,7 @@ export class SearchIndex {
 
   /**
    * Replaces the row of a key when the steps end, unless the key or its slot is removed first. The
-   * first step reads the document. Starting another `put` abandons this one.
+   * document must not change meanwhile. Starting another `put` abandons this one.
    */
   *put(key: string, slot: number, deadlineMs: number, document: StoredDocument): Steps<void> {
     const writing = { key, slot, part: null as LiveRows | null, isCanceled: false };
@@ -93,14 +93,14 @@ export class SearchIndex {
       yield step.value;
       invariant(this.#writing === writing, "an index is written by one put at a time");
     }
-    const part = writing.part!;
-    if (!writing.isCanceled) {
+    const { part } = writing;
+    if (part !== null && !writing.isCanceled) {
       this.#delete(keyBytes);
       part.segment.keys.setLink(part.segment.keyTermOf(step.value), step.value);
       part.add(step.value);
     }
     this.#writing = null;
-    if (part.size === 0) this.#dropEmptyParts();
+    if (part?.size === 0) this.#dropEmptyParts();
   }
 
   remove(key: string): void {
@@ -178,6 +178,7 @@ export class SearchIndex {
     return { definition, views, lastFailure, failed, bytes, ...totals };
   }
 
+  /** Sets `writing.part` and returns the new row, unless the existing row can stay. */
   *#append(
     writing: { readonly slot: number; part: LiveRows | null },
     key: Uint8Array,
@@ -186,6 +187,11 @@ export class SearchIndex {
   ): Steps<number> {
     const meter = new Meter();
     const values = yield* valuesOf(this.definition, document, meter);
+    const digest = yield* digestOf(values, meter);
+    const row = { key, slot: writing.slot, deadlineMs, values, digest };
+    const old = Number.isNaN(digest[0]) ? null : this.#find(key);
+    // Compaction puts the keys of a wasteful segment again, in order to move them.
+    if (old !== null && !isWasteful(old.part) && old.part.segment.isSame(old.row, row)) return -1;
     let part = this.#parts.at(-1);
     if (part !== undefined && !part.segment.isSealed && part.segment.isFull) {
       part.segment.isSealed = true;
@@ -195,7 +201,6 @@ export class SearchIndex {
       this.#parts.push((part = new LiveRows(new Segment(this.definition))));
     }
     writing.part = part;
-    const row = { key, slot: writing.slot, deadlineMs, values };
     return yield* part.segment.append(row, this.#words, meter);
   }
 
@@ -203,15 +208,19 @@ export class SearchIndex {
     if (this.#writing !== null && slots[this.#writing.slot] !== 0) this.#writing.isCanceled = true;
   }
 
-  #delete(key: Uint8Array): void {
+  #find(key: Uint8Array): { readonly part: LiveRows; readonly row: number } | null {
     const hash = hashOf(0, key, key.length);
     for (const part of this.#parts) {
       const row = part.segment.rowOf(key, hash);
-      if (!part.has(row)) continue;
-      part.delete(row);
-      if (part.size === 0) this.#dropEmptyParts();
-      return;
+      if (part.has(row)) return { part, row };
     }
+    return null;
+  }
+
+  #delete(key: Uint8Array): void {
+    const old = this.#find(key);
+    old?.part.delete(old.row);
+    if (old?.part.size === 0) this.#dropEmptyParts();
   }
 
   #dropEmptyParts(): void {

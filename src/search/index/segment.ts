@@ -8,7 +8,7 @@ import type { IndexDefinition, TagField, TextField } from "../definition.ts";
 import type { Steps } from "../documents.ts";
 import { foldCase, isStopWord, stemOf, type WordReader } from "../text/words.ts";
 import { VectorColumn } from "../vectors/vector-column.ts";
-import { type FieldValues, type RowValues, sortText } from "./field-values.ts";
+import { type Digest, type FieldValues, type RowValues, sortText } from "./field-values.ts";
 import { copyInto, type Meter } from "./stepwise.ts";
 import { NO_TERM, TermTable } from "./term-table.ts";
 
@@ -51,7 +51,9 @@ export const REPEATS = 5;
 /** The number of distinct terms and numbers. */
 export const RECORDS = 6;
 const FAILURE = 7;
-const ROW_NUMBERS = 8;
+/** It takes two numbers. */
+const DIGEST = 8;
+const ROW_NUMBERS = 10;
 
 /** A list of numbers that grows in steps. */
 export class NumberList {
@@ -78,6 +80,7 @@ export interface NewRow {
   readonly slot: number;
   readonly deadlineMs: number;
   readonly values: RowValues;
+  readonly digest: Digest;
 }
 
 export class Segment {
@@ -135,6 +138,12 @@ export class Segment {
     return this.terms.textOf(this.get(row, FAILURE));
   }
 
+  /** Whether a row is known to have the values and the deadline of a new one. */
+  isSame(row: number, { digest, deadlineMs }: NewRow): boolean {
+    const hasValues = digest.every((part, at) => this.get(row, DIGEST + at) === part);
+    return hasValues && this.get(row, DEADLINE) === deadlineMs;
+  }
+
   /** Returns the latest row of a key, or -1. */
   rowOf(key: Uint8Array, hash?: number): number {
     const term = this.keys.find(0, key, key.length, hash);
@@ -170,7 +179,7 @@ export class Segment {
 
   /** Appends a row, and returns it. If the steps are abandoned, the row is never used. */
   *append(
-    { key, slot, deadlineMs, values }: NewRow,
+    { key, slot, deadlineMs, values, digest }: NewRow,
     words: WordReader,
     meter: Meter,
   ): Steps<number> {
@@ -183,6 +192,7 @@ export class Segment {
     items[at + KEY] = this.keys.intern(0, key, key.length);
     items[at + SLOT] = slot;
     items[at + DEADLINE] = deadlineMs;
+    [items[at + DIGEST], items[at + DIGEST + 1]] = digest;
     items[at + SIZE] = ROW_BYTES + key.length + values.size;
     this.size += items[at + SIZE]!;
     const { failure } = values;

@@ -30,7 +30,7 @@ const ELEMENT_TYPES: Record<VectorType, ElementType> = {
 };
 
 /** No stored JSON number is this long, so longer texts are rejected without parsing them. */
-const NUMBER_BYTES_MAX = 64;
+export const NUMBER_BYTES_MAX = 64;
 /** Sums of squares in this range can be multiplied without overflow or loss of precision. */
 const SQUARES_MIN = 1e-150;
 const SQUARES_MAX = 1e150;

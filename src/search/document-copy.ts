@@ -1,0 +1,131 @@
+// Copies the fields that an index needs, so that indexing them does not touch the keyspace.
+import { Buffer } from "node:buffer";
+import { viewOf } from "../base/bytes.ts";
+import { InvariantError } from "../base/invariant.ts";
+import { limits } from "../base/limits/limits.ts";
+import { JsonBudget, JsonCommandError } from "../commands/json/budget.ts";
+import { type JsonSlot, OpenDocument } from "../commands/json/document.ts";
+import { parsePath, type PathStep } from "../commands/json/path.ts";
+import { branchOf } from "../commands/json/pieces.ts";
+import { selectInSteps, type SlotVisitor } from "../commands/json/select.ts";
+import type { Field, IndexDefinition } from "./definition.ts";
+import { SearchError, type Steps, type StoredDocument } from "./documents.ts";
+import { tooLarge, VALUE_BYTES } from "./index/field-values.ts";
+import { type DocumentRecord, PathBudget, StoredHash, textOf } from "./stored-documents.ts";
+import { NUMBER_BYTES_MAX } from "./vectors/vector-values.ts";
+
+/** A step does about this much work, as `JsonBudget` counts it, or copies this many bytes. */
+const STEP_WORK = 1_000;
+const STEP_BYTES = 256 * 1024;
+/** The work that a path may do even if earlier ones have used up the document's budget. */
+const PATH_WORK_MIN = 1_000;
+/** No field can index an object, so its members are not read. */
+const ANY_OBJECT = Buffer.from("{}");
+
+const parsedPaths = new WeakMap<Field, readonly PathStep[]>();
+
+/** One copy in progress. The document must not change between its steps, but its record may move. */
+export class DocumentCopy {
+  readonly definition: IndexDefinition;
+  #record!: DocumentRecord;
+  readonly #steps: Steps<StoredDocument>;
+
+  constructor(definition: IndexDefinition) {
+    this.definition = definition;
+    this.#steps = definition.on === "HASH" ? this.#copyHash() : this.#copyJson();
+  }
+
+  /** Returns the copy once it is complete. It cannot continue after an exception. */
+  step(record: DocumentRecord): StoredDocument | undefined {
+    const { keyspace, key, find } = (this.#record = record);
+    if (this.definition.on === "JSON")
+      keyspace.documents.get(0).open(0, key, viewOf(key), 0, key.length, find());
+    const { done, value } = this.#steps.next();
+    return done === true ? value : undefined;
+  }
+
+  *#copyHash(): Steps<StoredDocument> {
+    const values = new Map<string, Uint8Array | null>();
+    for (const field of this.definition.fields) {
+      const value = new StoredHash(this.#record).get(field.path, bytesMaxOf(field) + 1);
+      values.set(field.path, value);
+      if (value !== null && value.length > STEP_BYTES / 16) yield;
+    }
+    const entries = (): never => {
+      throw new InvariantError("an index reads only its own fields");
+    };
+    return { on: "HASH", get: (field) => values.get(field) ?? null, entries };
+  }
+
+  /** The paths share one view of the document, so each part of it is parsed once. */
+  *#copyJson(): Steps<StoredDocument> {
+    const budget = new PathBudget(null);
+    const { root } = new OpenDocument(this.#record.keyspace.documents.get(0), budget);
+    const values = new Map<string, Uint8Array[] | SearchError>();
+    const texts = new SelectedTexts(budget);
+    for (const field of this.definition.fields) {
+      const left = Math.max(PATH_WORK_MIN, 2 * limits.searchPathWorkMax - budget.total);
+      budget.max = budget.total + Math.min(left, limits.searchPathWorkMax);
+      values.set(field.path, texts.start(bytesMaxOf(field)));
+      try {
+        yield* selectInSteps(root, stepsOf(field), texts);
+      } catch (error) {
+        if (!(error instanceof SearchError || error instanceof JsonCommandError)) throw error;
+        values.set(field.path, new SearchError(error.message));
+      }
+      if (texts.isDue()) yield;
+    }
+    const select = (path: string): Uint8Array[] => {
+      const found = values.get(path) ?? [];
+      if (found instanceof SearchError) throw found;
+      return found;
+    };
+    return { on: "JSON", select };
+  }
+}
+
+/** Collects the values of one path after another. */
+class SelectedTexts implements SlotVisitor {
+  readonly #budget: PathBudget;
+  #texts: Uint8Array[] = [];
+  #bytesLeft = 0;
+  #dueAt = STEP_WORK;
+
+  constructor(budget: PathBudget) {
+    this.#budget = budget;
+  }
+
+  start(bytesMax: number): Uint8Array[] {
+    this.#bytesLeft = bytesMax;
+    return (this.#texts = []);
+  }
+
+  visit(slot: JsonSlot): void {
+    const isObject = slot.type === "object";
+    const elements = isObject ? 0 : (branchOf(slot.content)?.size ?? 0);
+    if (elements * VALUE_BYTES > this.#bytesLeft) throw new SearchError(tooLarge());
+    const text = isObject ? ANY_OBJECT : textOf(slot, this.#bytesLeft + 1);
+    if ((this.#bytesLeft -= text.length) < 0) throw new SearchError(tooLarge());
+    this.#dueAt -= (text.length * STEP_WORK) / STEP_BYTES;
+    this.#texts.push(text);
+  }
+
+  isDue(): boolean {
+    if (this.#budget.total < this.#dueAt) return false;
+    this.#dueAt = this.#budget.total + STEP_WORK;
+    return true;
+  }
+}
+
+/** Longer values cannot be indexed. */
+function bytesMaxOf({ type }: Field): number {
+  if (type !== "VECTOR") return limits.searchDocumentBytesMax;
+  return limits.searchVectorNumbersMax * NUMBER_BYTES_MAX;
+}
+
+function stepsOf(field: Field): readonly PathStep[] {
+  let steps = parsedPaths.get(field);
+  if (steps === undefined)
+    parsedPaths.set(field, (steps = parsePath(field.path, new JsonBudget(null)).steps));
+  return steps;
+}
