@@ -8,6 +8,7 @@ import { cpSync, mkdirSync, writeFileSync } from "node:fs";
 import { createRequire } from "node:module";
 import { dirname, join, relative, sep } from "node:path";
 import { fileURLToPath, pathToFileURL } from "node:url";
+import { brotliCompressSync, constants } from "node:zlib";
 import { makeBindingsConstant } from "./constant-bindings.mjs";
 import { shortenCode } from "./shorter-code.mjs";
 import { isKernelCurrent } from "./vector-kernel.mjs";
@@ -45,6 +46,7 @@ export function build() {
   rmSync(dist, { recursive: true, force: true });
   const manifest = JSON.parse(readFileSync(join(root, "package.json"), "utf8"));
   embedLua();
+  embedStemmers();
   const outputs = bundleModules(manifest);
   const inlined = inlineDevDependencies(manifest, outputs);
   // The code of other projects may rely on the hoisting of `var`.
@@ -67,7 +69,7 @@ function sourceStamp() {
   const hash = createHash("sha256").update(`${process.version} ${hasSourceMaps}`);
   const single = ["package.json", "tsconfig.base.json", "tsconfig.build.json"];
   single.push("tools/build.mjs", "tools/constant-bindings.mjs", "tools/no-proxy-extras.mjs");
-  single.push("tools/module-edits.mjs", "tools/shorter-code.mjs");
+  single.push("tools/module-edits.mjs", "tools/shorter-code.mjs", "tools/snowball-license.txt");
   const files = [...single.map((name) => join(root, name)), ...filesUnder("src")];
   for (const file of [...files, ...filesUnder("dashboard")]) {
     if (!existsSync(file)) continue;
@@ -121,6 +123,22 @@ export function instantiateLua() {
 }
 `;
   writeFileSync(join(compiled, "lua", "lua-wasm.js"), text);
+}
+
+/** Embeds the stemmers for the same reason. They stay compressed until a language needs them. */
+function embedStemmers() {
+  const directory = "node_modules/multilingual-stemmer";
+  const code = readFileSync(join(root, directory, "dist", "browser", "index_bg.wasm"));
+  const packed = brotliCompressSync(code, { params: { [constants.BROTLI_PARAM_QUALITY]: 9 } });
+  const license = readFileSync(join(root, "tools", "snowball-license.txt"), "utf8");
+  const text = `/*! ${license}\n${licensesOf([directory])}*/
+import { Buffer } from "node:buffer";
+import { brotliDecompressSync } from "node:zlib";
+export function snowballCode() {
+  return brotliDecompressSync(Buffer.from("${packed.toString("base64")}", "base64"));
+}
+`;
+  writeFileSync(join(compiled, "search", "text", "snowball-code.js"), text);
 }
 
 const LUA_NOTICE =

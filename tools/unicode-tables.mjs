@@ -1,67 +1,79 @@
-// Generates the Unicode tables for regular expressions in JSON filters from the data of Node.js.
-// Replicated writes depend on the tables, so another Unicode version needs a new feature level.
+// Generates the Unicode tables of search from the data in Node.js. The result is committed, so that
+// all nodes find the same words, whatever their version of Node.js.
 import { writeFileSync } from "node:fs";
 
+/** Another version changes search results, which needs an entry in the changelog. */
 const VERSION = "17.0";
-const TARGET = new URL("../src/commands/json/regex/generated/unicode-tables.ts", import.meta.url);
-const CATEGORIES =
-  "Lu Ll Lt Lm Lo Mn Mc Me Nd Nl No Pc Pd Ps Pe Pi Pf Po Sm Sc Sk So Zs Zl Zp Cc Cf Co Cn";
-const PROPERTIES = "Alphabetic White_Space";
-const SCRIPTS = "Arabic Cyrillic Devanagari Greek Han Hangul Hebrew Hiragana Katakana Latin Thai";
-const CODE_END = 0x11_0000;
+const TARGET = new URL("../src/search/text/generated/unicode-tables.ts", import.meta.url);
+const IGNORABLE = /[\p{Default_Ignorable_Code_Point}\p{Me}\u0640]/u;
+const SEPARATOR = /[\p{P}\p{S}\p{Z}\p{Cc}\p{Cf}\p{Extended_Pictographic}]/u;
+const MARK = /\p{M}|[\uff9e\uff9f]/u;
+const UNSPACED =
+  /[\p{scx=Han}\p{scx=Hira}\p{scx=Kana}\p{sc=Thai}\p{sc=Lao}\p{sc=Khmr}\p{sc=Mymr}]/u;
+/** Latin ligatures, and forms of full and half width. */
+const VARIANT = /[\ufb00-\ufb06\uff00-\uffef]/;
 
 if (process.versions.unicode !== VERSION) {
-  throw new Error(`Run this with a Node.js that has Unicode ${VERSION}.`);
+  throw new Error(`Run this with a version of Node.js that has Unicode ${VERSION}.`);
 }
 
-/** The code points at which membership in a property changes. */
-function boundsOf(property) {
-  const expression = new RegExp(`\\p{${property}}`, "u");
-  const bounds = [];
-  for (let code = 0; code <= CODE_END; code++) {
-    const isMember = code < CODE_END && expression.test(String.fromCodePoint(code));
-    if (isMember !== (bounds.length % 2 === 1)) bounds.push(code);
+/** Returns a kind as unicode.ts numbers them. */
+function kindOf(character) {
+  // The zero-width space separates words, and the modifier letter is typed as an apostrophe.
+  if (character === "\u200b" || character === "\u02bc") return 1;
+  if (IGNORABLE.test(character)) return 4;
+  if (MARK.test(character)) return 3;
+  if (SEPARATOR.test(character)) return 1;
+  return UNSPACED.test(character) && !/\p{Nd}/u.test(character) ? 2 : 0;
+}
+
+const codesOf = (text) => Array.from(text, (character) => character.codePointAt(0));
+const isSwapped = (left, right) => (left + right).normalize("NFD") !== left + right;
+const [kinds, lowerCase, composites, variants, marks] = [[], [], [], [], []];
+for (let code = 0x80; code <= 0x10_ffff; code++) {
+  const character = String.fromCodePoint(code);
+  const kind = kindOf(character);
+  if (kind !== kinds.at(-1)?.[1]) kinds.push([code, kind]);
+  // The lower case of a sigma depends on its position, which would break prefix queries.
+  const lower = character.toLowerCase().replace("ς", "σ");
+  const parts = character.normalize(VARIANT.test(character) ? "NFKD" : "NFD");
+  const isHangul = code >= 0xac00 && code <= 0xd7a3;
+  if (lower !== character) lowerCase.push([code, ...codesOf(lower)]);
+  else if (parts !== character && kind !== 1 && !isHangul) {
+    (parts.normalize("NFC") === character ? composites : variants).push([code, ...codesOf(parts)]);
+  } else if (kind === 3 && (isSwapped("\u0345", character) || isSwapped(character, "\u0334"))) {
+    marks.push(character);
   }
-  return bounds;
+}
+// JavaScript does not expose combining classes, but normalization reveals their order.
+marks.sort((left, right) => Number(isSwapped(left, right)) - Number(isSwapped(right, left)));
+let rank = 1;
+const ranks = marks.map((mark, at) => {
+  if (at > 0 && isSwapped(mark, marks[at - 1])) rank++;
+  return [mark.codePointAt(0), rank];
+});
+
+function table(name, comment, rows) {
+  const sorted = rows.toSorted(([left], [right]) => left - right);
+  const texts = sorted.map(([code, ...rest], at) =>
+    [code - (sorted[at - 1]?.[0] ?? 0), ...rest].map((each) => each.toString(36)).join(" "),
+  );
+  const lines = texts.join().match(/.{1,92}/g);
+  const value = lines.map((line) => `  "${line}"`).join(" +\n");
+  return `/** ${comment} */\nexport const ${name}: string =\n${value};\n`;
 }
 
-/** For each character with other cases: the character, then the next one in its cycle of cases. */
-function caseCycles() {
-  const bounds = boundsOf("Changes_When_Casemapped").concat(boundsOf("Cased"));
-  const codes = new Set();
-  for (let at = 0; at < bounds.length; at += 2) {
-    for (let code = bounds[at]; code < bounds[at + 1]; code++) codes.add(code);
-  }
-  const sorted = [...codes].toSorted((left, right) => left - right);
-  const all = String.fromCodePoint(...sorted);
-  return sorted.flatMap((code) => {
-    const cases = all.match(new RegExp(`\\u{${code.toString(16)}}`, "giu"));
-    const next = cases[(cases.indexOf(String.fromCodePoint(code)) + 1) % cases.length];
-    return cases.length === 1 ? [] : [code, next.codePointAt(0)];
-  });
-}
+const header = `// Generated by tools/unicode-tables.mjs. Do not edit. Commas separate rows of numbers in base 36.
+// A row starts with the distance of its code point from that of the previous row.
 
-/** Encodes each number as its difference from the number `distance` positions earlier. */
-function table(numbers, distance) {
-  const words = numbers.map((number, at) => (number - (numbers[at - distance] ?? 0)).toString(36));
-  return `\`\n${words.join(" ").replaceAll(/(.{1,99})(?: |$)/g, "$1\n")}\``;
-}
-
-function tables(names, prefix = "") {
-  const line = (name) => `  ${name}: ${table(boundsOf(prefix + name), 1)},\n`;
-  return names.split(" ").map(line).join("");
-}
-
-writeFileSync(
-  TARGET,
-  `// Generated by tools/unicode-tables.mjs from Unicode ${VERSION}. Do not edit.
-// Numbers are in base 36.
-
-/** The code points at which membership changes, each as its distance from the previous one. */
-export const PROPERTY_TABLES: Readonly<Record<string, string>> = {
-${tables(CATEGORIES)}${tables(PROPERTIES)}${tables(SCRIPTS, "Script=")}};
-
-/** Pairs of a character and its next case, each pair as its distance from the previous pair. */
-export const CASE_TABLE: string = ${table(caseCycles(), 2)};
-`,
-);
+/*! Derived from the Unicode Character Database ${VERSION}. Copyright (C) 1991-2025 Unicode, Inc.
+ * Unicode License v3: https://www.unicode.org/license.txt */
+`;
+const tables = [
+  table("KINDS", "The kind of the characters from this one to that of the next row.", kinds),
+  table("LOWER_CASE", "The lower case of a character.", lowerCase),
+  table("COMPOSITES", "The parts of a character that composition restores.", composites),
+  table("VARIANTS", "The parts of any other character that has a decomposition.", variants),
+  table("MARK_RANKS", "The rank of a mark's combining class.", ranks),
+];
+writeFileSync(TARGET, [header, ...tables].join("\n"));

@@ -49,6 +49,7 @@ export const LEVELS = [
       "previews",
       "facets",
       "orderedFeed",
+      "textOptions",
       "pollAddresses",
       "joinPasswords",
       "stagedResyncs",

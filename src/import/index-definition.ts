@@ -70,6 +70,9 @@ export function definitionWords(info: ReplyValue): string[] {
     const value = wordOf(definition.get(name));
     if (value !== "" && value !== usual) words.push(option, value);
   }
+  // Redis's own options only save memory.
+  const options = entries.has("index_options") ? itemsOf(entries.get("index_options")) : [];
+  words.push(...options.map(wordOf).filter((each) => /^(?:PLAINTEXT|SKIPINVALID)$/.test(each)));
   const stopWords = entries.get("stopwords_list");
   if (stopWords !== undefined) {
     words.push("STOPWORDS", ...counted(itemsOf(stopWords).map(wordOf).toSorted()));

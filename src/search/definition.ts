@@ -10,6 +10,10 @@ export interface IndexDefinition {
   readonly stopWords: readonly string[] | null;
   /** The factor of every document's score. */
   readonly score: number;
+  /** The language of the stems, in lower case. It is absent for English. */
+  readonly language?: string;
+  /** `PLAINTEXT`: words ignore accents, and a backslash in a document separates words. */
+  readonly isPlainText?: true;
   /** `SKIPINVALID`: a value that cannot be indexed counts as missing, and hides nothing else. */
   readonly skipsInvalid?: true;
   readonly fields: readonly Field[];

@@ -65,7 +65,7 @@ test("ignores the defaults that Redis lists", () => {
 
 test.each([
   ["filter @a>1", "NUMERIC", "FILTER"],
-  ["default_language german", "TEXT", "LANGUAGE german"],
+  ["default_language tagalog", "TEXT", "LANGUAGE tagalog"],
   ["default_score 1", "GEOSHAPE coord_system FLAT", "GEOSHAPE"],
 ])("keeps what Kvorum must reject: %s, %s", (options, attribute, rejected) => {
   expect(() => parseDefinition(wordsOf(options, attribute))).toThrow(

@@ -10,8 +10,9 @@ import { ascending, type Meter, sorted } from "../index/stepwise.ts";
 import { NO_TERM, OccurrenceReader, type TermTable } from "../index/term-table.ts";
 import type { Match, QueryNode, TextFields } from "../query.ts";
 import { isNear, matchesWildcard } from "../text/patterns.ts";
+import { stemOf } from "../text/stems.ts";
 import { Substring } from "../text/substring.ts";
-import { foldCase, stemOf } from "../text/words.ts";
+import { foldCase, foldWord } from "../text/words.ts";
 
 export type TermNode = Extract<QueryNode, { kind: "word" | "fuzzy" | "tags" }>;
 
@@ -135,7 +136,8 @@ export class SegmentTerms {
   }
 
   *#wordGroups(node: Exclude<TermNode, { kind: "tags" }>): Steps<readonly TermGroup[]> {
-    const text = foldCase(node.text);
+    const { definition } = this.view.segment;
+    const text = foldWord(definition, node.text);
     const fields = this.#flagsOf(node.fields, false);
     if (this.meter.spend(300 + text.length)) yield;
     if (node.kind === "fuzzy") return yield* this.#expand(WORD, text, node.edits, fields);
@@ -143,7 +145,7 @@ export class SegmentTerms {
     const groups = this.#exactWord(text, fields);
     if (!node.isStemmed) return groups;
     // As in Redis, the word, its stem and the inflections of that stem each add to the score.
-    const stem = stemOf(text);
+    const stem = stemOf(definition, text);
     const stemmed = this.#flagsOf(node.fields, true);
     if (stem !== text) groups.push(...this.#exactWord(stem, stemmed));
     const table = this.#table;

@@ -54,6 +54,7 @@ describe("text", () => {
     ["école", "a"],
     ["ΟΔΟΣ*", "a"],
     ["%ecole%", "a"],
+    ["w'?cole'", "a"],
     ["w'?京'", "a"],
     ["e\\-mail", "b"],
     ["mail", "c"],

@@ -6,7 +6,8 @@ import { MIB } from "../../base/limits/limit.ts";
 import { limits } from "../../base/limits/limits.ts";
 import type { IndexDefinition, TagField, TextField } from "../definition.ts";
 import type { Steps } from "../documents.ts";
-import { foldCase, isStopWord, stemOf, type WordReader } from "../text/words.ts";
+import { STEM_GROWTH_MAX, stemOf } from "../text/stems.ts";
+import { foldCase, isStopWord, syntaxOf, type WordReader } from "../text/words.ts";
 import { VectorColumn } from "../vectors/vector-column.ts";
 import { type Digest, type FieldValues, type RowValues, sortText } from "./field-values.ts";
 import { copyInto, type Meter } from "./stepwise.ts";
@@ -279,16 +280,17 @@ export class Segment {
       if (text.length === 0 && field.indexesEmpty) {
         this.#occur(yield* this.#intern(WORD, ""), row, (position << this.fieldBits) | at);
       }
-      words.start(text);
+      words.start(text, syntaxOf(this.definition));
       for (let start = 0; words.next(); start = words.at) {
         if (meter.spend(20 + words.at - start)) yield;
-        if (!words.isAscii) {
-          words.foldUnicode();
-          if (meter.spend(150 + words.length)) yield;
+        if (words.needsFolding) {
+          words.fold(this.definition);
+          if (meter.spend(30 + 4 * words.length)) yield;
         }
         const { word, length } = words;
         if (length === 0) continue;
-        if (!terms.hasRoom(length)) yield* terms.makeRoom(length);
+        const room = length + STEM_GROWTH_MAX;
+        if (!terms.hasRoom(room)) yield* terms.makeRoom(room);
         const { count } = terms;
         const term = terms.intern(WORD, word, length);
         const isNew = terms.count > count;
@@ -305,12 +307,12 @@ export class Segment {
     }
   }
 
-  /** Marks a new word as a stop word, or adds it to its stem, which is never longer. */
+  /** Marks a new word as a stop word, or adds it to its stem. */
   #classify(term: number): void {
     const { terms } = this;
     const word = terms.textOf(term);
     if (isStopWord(this.definition, word)) return terms.setLink(term, IGNORED);
-    const stem = stemOf(word);
+    const stem = stemOf(this.definition, word);
     if (stem === word) return;
     const stemTerm = terms.intern(STEM, Buffer.from(stem, "latin1"), stem.length);
     terms.setLink(term, terms.linkOf(stemTerm));

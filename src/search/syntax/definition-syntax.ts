@@ -4,8 +4,8 @@ import type { Field, IndexDefinition, VectorField, VectorType } from "../definit
 import { SearchError } from "../documents.ts";
 import {
   keywordOf,
+  languageOf,
   requireBytes,
-  requireEnglish,
   requireJsonPath,
   shown,
   unsupported,
@@ -52,6 +52,8 @@ export function parseDefinition(words: readonly string[]): IndexDefinition {
   let prefixes: string[] = [];
   let stopWords: string[] | null = null;
   let score = 1;
+  let language = "english";
+  let isPlainText = false;
   let skipsInvalid = false;
   while (!reader.accept("SCHEMA")) {
     if (reader.isDone) throw new SearchError("No schema found");
@@ -61,17 +63,20 @@ export function parseDefinition(words: readonly string[]): IndexDefinition {
     else if (option === "PREFIX") prefixes = reader.list(option);
     else if (option === "STOPWORDS") stopWords = reader.list(option);
     else if (option === "SCORE") score = reader.number(option, 0, 1);
-    else if (option === "LANGUAGE") requireEnglish(reader.next(option));
+    else if (option === "LANGUAGE") language = languageOf(reader.next(option));
+    else if (option === "PLAINTEXT") isPlainText = true;
     else if (option === "SKIPINVALID") skipsInvalid = true;
     else if (option === "INDEXALL") oneOf(reader, option, ["ENABLE", "DISABLE"]);
     else if (UNSUPPORTED.has(option)) throw unsupported(option);
     else if (!IGNORED.has(option)) throw new SearchError(`Unknown argument \`${shown(word)}\``);
   }
   if (prefixes.length === 0) prefixes = [""];
-  return addFields(
-    { on, prefixes, stopWords, score, ...(skipsInvalid && { skipsInvalid }), fields: [] },
-    reader,
-  );
+  const options: Partial<IndexDefinition> = {
+    ...(language !== "english" && { language }),
+    ...(isPlainText && { isPlainText }),
+    ...(skipsInvalid && { skipsInvalid }),
+  };
+  return addFields({ on, prefixes, stopWords, score, ...options, fields: [] }, reader);
 }
 
 /** Returns a definition that also has the fields in the words after `SCHEMA ADD`. */

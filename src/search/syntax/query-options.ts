@@ -4,7 +4,7 @@ import { SearchError } from "../documents.ts";
 import type { LoadedField, Scorer } from "../query.ts";
 import {
   keywordOf,
-  requireEnglish,
+  languageOf,
   requireJsonPath,
   shown,
   unsupported,
@@ -19,6 +19,7 @@ export interface QueryOptions {
   params: Map<string, string>;
   isVerbatim: boolean;
   scorer: Scorer;
+  language?: string;
 }
 
 /** Returns the options of a command that gives none. */
@@ -32,7 +33,7 @@ export function readQueryOption(reader: WordReader, options: QueryOptions): bool
   else if (reader.accept("PARAMS")) readParams(reader.list("PARAMS"), options.params);
   else if (reader.accept("DIALECT")) options.dialect = dialectOf(reader.next("DIALECT"));
   else if (reader.accept("SCORER")) options.scorer = scorerOf(reader.next("SCORER"));
-  else if (reader.accept("LANGUAGE")) requireEnglish(reader.next("LANGUAGE"));
+  else if (reader.accept("LANGUAGE")) options.language = languageOf(reader.next("LANGUAGE"));
   // In Redis, a timeout asks for a partial result, which is never returned here.
   else if (reader.accept("TIMEOUT")) reader.integer("TIMEOUT");
   else return false;

@@ -3,7 +3,7 @@ import { limits } from "../../base/limits/limits.ts";
 import type { Field, IndexDefinition, VectorField } from "../definition.ts";
 import { SearchError } from "../documents.ts";
 import type { Match, Query, QueryNode, TextFields } from "../query.ts";
-import { isStopWord } from "../text/words.ts";
+import { isStopWord, type QueryWord, wordsIn } from "../text/words.ts";
 import {
   type Attributes,
   emptyNotIndexed,
@@ -24,6 +24,7 @@ export interface QuerySettings {
   readonly dialect: number;
   readonly params: ReadonlyMap<string, string>;
   readonly isVerbatim: boolean;
+  readonly language?: string;
   /** `NOSTOPWORDS`. Stop words are never indexed, so they then match nothing. */
   readonly keepsStopWords?: boolean;
   /** `INFIELDS`. */
@@ -56,6 +57,10 @@ export function parseQuery(
   definition: IndexDefinition,
   options: QuerySettings,
 ): Query {
+  const language = definition.language ?? "english";
+  if ((options.language ?? language) !== language) {
+    throw new SearchError(`ERR a query's LANGUAGE must be that of its index, which is ${language}`);
+  }
   const query = new QueryParser(text, definition, options).parse();
   const seen = new Set<string>();
   for (const alias of distanceAliases(query)) {
@@ -82,6 +87,14 @@ export function distanceAliases({ filter, nearest }: Query): string[] {
   return aliases;
 }
 
+/** The stars of a divided term apply only to its first and last word. */
+function matchOfWord(match: Match | number, isFirst: boolean, isLast: boolean): Match | number {
+  if (match === "prefix") return isLast ? match : "exact";
+  if (match === "suffix") return isFirst ? match : "exact";
+  if (match !== "infix" || (isFirst && isLast)) return match;
+  return isFirst ? "suffix" : isLast ? "prefix" : "exact";
+}
+
 class QueryParser {
   readonly #tokens: QueryTokens;
   readonly #definition: IndexDefinition;
@@ -90,6 +103,8 @@ class QueryParser {
   readonly #precedence: typeof PRECEDENCE;
   /** Quoted phrases, which attributes do not loosen. */
   readonly #phrases = new Set<QueryNode>();
+  /** The terms that have been divided into several words. */
+  readonly #divided = new Set<QueryNode>();
   /** The text fields that words search at this point. */
   #fields: TextFields;
   #isInField = false;
@@ -155,7 +170,13 @@ class QueryParser {
     const isOrdered = attributes.isOrdered ?? this.#settings.isOrdered ?? false;
     if (slop < 0 && !isOrdered) return { kind: "and", children };
     const proximity = { slop: slop < 0 ? ANY_SLOP : Math.min(slop, ANY_SLOP), isOrdered };
-    return { kind: "and", children, proximity };
+    // Each word of a divided term has a position. Only an exact phrase can absorb another one.
+    const isExact = slop === 0 && isOrdered;
+    const partsOf = (node: QueryNode): QueryNode[] =>
+      node.kind === "and" && this.#divided.has(node) && (isExact || !this.#phrases.has(node))
+        ? node.children.flatMap(partsOf)
+        : [node];
+    return { kind: "and", children: children.flatMap(partsOf), proximity };
   }
 
   #clause(): Clause {
@@ -208,14 +229,47 @@ class QueryParser {
     }
     if (this.#isFirstDialect && this.#isSearchedWord(token)) {
       if (this.#isSearchedWord(tokens.peek())) {
-        const words = this.#wordList(token).filter((word) => !this.#isStopWord(word));
-        const nodes = words.map((word) => this.#word(word, "exact"));
+        const nodes = this.#wordList(token).map((word) => this.#text(word, "exact"));
         return this.#combine(nodes, false);
       }
     }
-    const text = tokens.valueOf(token);
     tokens.countTerm();
-    return token.match === "exact" && this.#isStopWord(text) ? null : this.#word(text, token.match);
+    return this.#text(tokens.valueOf(token), token.match, token.kind === "parameter");
+  }
+
+  /** Divides a term as documents are divided. The caller has counted it as one term. */
+  #wordsIn(text: string, isWildcard = false): QueryWord[] {
+    const syntax = this.#definition.isPlainText === true && !isWildcard ? "plain" : "literal";
+    if (/^\w*$/.test(text)) return [{ text, isUnspaced: false, continuesRun: false }];
+    const words: QueryWord[] = [];
+    for (const word of wordsIn(text, syntax)) if (words.push(word) > 1) this.#tokens.countTerm();
+    return words;
+  }
+
+  /**
+   * Returns the clause that requires all words of a term. Adjacent characters of a script without
+   * spaces form a phrase.
+   *
+   * @param match A number allows that many edits in each word.
+   * @param isData Whether a term without words matches nothing, instead of being left out.
+   */
+  #text(text: string, match: Match | number, isData = false): Clause {
+    const words = this.#wordsIn(text, match === "wildcard");
+    if (words.length === 0) return isData ? NONE : null;
+    const runs: QueryNode[][] = [];
+    for (const [at, { text: word, isUnspaced, continuesRun }] of words.entries()) {
+      if (!continuesRun && (match !== "wildcard" || at === 0)) runs.push([]);
+      const own = isUnspaced ? "exact" : matchOfWord(match, at === 0, at === words.length - 1);
+      if (typeof own === "number") runs.at(-1)!.push(this.#fuzzyWord(word, own));
+      else if (own === "wildcard" && words.length > 1 && /^\*+$/.test(word)) runs.push([]);
+      else if (own !== "exact" || !this.#isStopWord(word)) {
+        runs.at(-1)!.push(this.#word(word, own, isUnspaced || this.#settings.isVerbatim));
+      }
+    }
+    const clauses = runs.filter((run) => run.length > 0).map((run) => this.#sequence(run));
+    const clause = this.#combine(clauses, false);
+    if (words.length > 1) for (const each of [...clauses, clause]) this.#divided.add(each ?? NONE);
+    return clause;
   }
 
   #isStopWord(word: string): boolean {
@@ -250,8 +304,12 @@ class QueryParser {
   }
 
   #phrase(words: readonly string[]): Clause {
-    const searched = words.filter((word) => !this.#isStopWord(word));
-    const children = searched.map((word) => this.#word(word, "exact", true));
+    const all = words.flatMap((word) => this.#wordsIn(word));
+    const searched = all.filter(({ text }) => !this.#isStopWord(text));
+    return this.#sequence(searched.map(({ text }) => this.#word(text, "exact", true)));
+  }
+
+  #sequence(children: readonly QueryNode[]): QueryNode {
     if (children.length <= 1) return children[0] ?? NONE;
     const node: QueryNode = { kind: "and", children, proximity: { slop: 0, isOrdered: true } };
     this.#phrases.add(node);
@@ -270,13 +328,17 @@ class QueryParser {
     return this.#phrase(words);
   }
 
-  #fuzzy(): QueryNode {
+  #fuzzy(): Clause {
     const tokens = this.#tokens;
     let edits = 1;
     while (edits < EDITS_MAX && tokens.accept("%")) edits++;
     const text = tokens.value();
     tokens.countTerm();
     for (let closed = 0; closed < edits; closed++) tokens.expect("%");
+    return this.#text(text, edits, true);
+  }
+
+  #fuzzyWord(text: string, edits: number): QueryNode {
     return this.#fields?.length === 0 ? NONE : { kind: "fuzzy", fields: this.#fields, text, edits };
   }
 

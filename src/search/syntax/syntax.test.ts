@@ -83,7 +83,7 @@ describe("definitions", () => {
     ["SCHEMA a BLOB", "Invalid field type for field `a`"],
     ["PREFIX 9 a SCHEMA a TAG", "Bad arguments for PREFIX"],
     ["FILTER x SCHEMA a TAG", "FILTER is not supported"],
-    ["LANGUAGE german SCHEMA a TEXT", "LANGUAGE german is not supported"],
+    ["LANGUAGE klingon SCHEMA a TEXT", "LANGUAGE klingon is not supported"],
     ["SCHEMA a TEXT PHONETIC dm:en", "PHONETIC is not supported"],
     ["SCHEMA a GEOSHAPE", "GEOSHAPE is not supported"],
     ["SCHEMA a VECTOR SVS-VAMANA 0", "SVS-VAMANA is not supported"],

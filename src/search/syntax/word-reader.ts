@@ -4,6 +4,7 @@ import { parsePath } from "../../commands/json/path.ts";
 import { limitText } from "../../base/limits/limit.ts";
 import { limits } from "../../base/limits/limits.ts";
 import { SearchError } from "../documents.ts";
+import { LANGUAGES } from "../text/stems.ts";
 
 const SHOWN_BYTES = 128;
 /** No keyword or number is longer. */
@@ -49,9 +50,11 @@ export function requireJsonPath(path: string): void {
   }
 }
 
-/** Throws unless the argument of `LANGUAGE` is the only language with a stemmer. */
-export function requireEnglish(language: string): void {
-  if (keywordOf(language) !== "ENGLISH") throw unsupported(`LANGUAGE ${language}`);
+/** Returns the argument of `LANGUAGE` in lower case. */
+export function languageOf(word: string): string {
+  const language = LANGUAGES.find((each) => keywordOf(each) === keywordOf(word));
+  if (language === undefined) throw unsupported(`LANGUAGE ${word}`);
+  return language;
 }
 
 /** A position in a list of arguments. `option` names the option in error replies. */

@@ -1,17 +1,16 @@
-// Divides text into words, folds their case, and finds stop words and stems.
-import { Buffer, isUtf8 } from "node:buffer";
-import { stem } from "porter2";
+// Divides text into words, folds their case and accents, and finds stop words.
+import { Buffer } from "node:buffer";
 import { latin1 } from "../../base/bytes.ts";
 import type { IndexDefinition } from "../definition.ts";
+import * as unicode from "./unicode.ts";
 
-const BACKSLASH = 0x5c;
-/** Redis does not stem shorter words, and no English word is longer. */
-const STEMMED_BYTES_MIN = 4;
-const STEMMED_BYTES_MAX = 64;
 /** A longer word is never a stop word, which saves folding it again. */
 const STOP_WORD_BYTES_MAX = 4_096;
+/** Of a longer word, only the case is folded, which is much faster. */
+const NORMALIZED_BYTES_MAX = 256;
 /** After this many bytes, a reader returns an empty word, so that its caller can pause. */
 const READ_BYTES_MAX = 4_096;
+const NOT_ASCII = /[\x80-\xff]/;
 
 const DEFAULT_STOP_WORDS: ReadonlySet<string> = new Set(
   (
@@ -19,38 +18,66 @@ const DEFAULT_STOP_WORDS: ReadonlySet<string> = new Set(
     "there these they this to was will with"
   ).split(" "),
 );
-const stopWordSets = new WeakMap<readonly string[], ReadonlySet<string>>();
+const stopWordSets = new WeakMap<IndexDefinition, ReadonlySet<string>>();
 
-/** Any ASCII character but a letter, a digit, `_` and `\` ends a word. */
-const SEPARATORS = Uint8Array.from({ length: 256 }, (_, byte) =>
-  Number(byte < 0x80 && !/[\w\\]/.test(String.fromCharCode(byte))),
-);
+// The roles of bytes.
+const IN_WORD = 0;
+const BETWEEN_WORDS = 1;
+const ESCAPE = 2;
+const MULTIBYTE = 3;
 
-/** Converts UTF-8 text to lower case. In other bytes, only ASCII letters change. */
+function rolesOf(letters: RegExp, escape = ""): Uint8Array {
+  return Uint8Array.from({ length: 256 }, (_, byte) => {
+    const character = String.fromCharCode(byte);
+    if (byte >= 0x80) return MULTIBYTE;
+    return character === escape ? ESCAPE : letters.test(character) ? IN_WORD : BETWEEN_WORDS;
+  });
+}
+
+/** Which ASCII characters belong to words. Other characters are treated alike in every syntax. */
+const SYNTAXES = {
+  plain: rolesOf(/\w/),
+  escaped: rolesOf(/\w/, "\\"),
+  /** A query's term, whose escapes have been removed. */
+  literal: rolesOf(/[^]/),
+};
+const AFTER_UNSPACED = rolesOf(/(?!)/);
+
+export type WordSyntax = "plain" | "escaped" | "literal";
+
+/** Returns the syntax of an index's documents. */
+export function syntaxOf({ isPlainText }: IndexDefinition): WordSyntax {
+  return isPlainText === true ? "plain" : "escaped";
+}
+
+/** Converts a tag or a sort key to lower case. */
 export function foldCase(text: string): string {
-  if (!/[\x80-\xff]/.test(text)) return text.toLowerCase();
-  const bytes = Buffer.from(text, "latin1");
-  if (!isUtf8(bytes)) return latin1(bytes.map(foldByte));
-  // The lower case of a sigma depends on its position, which would break prefix queries.
-  return latin1(Buffer.from(bytes.toString().toLowerCase().replaceAll("ς", "σ")));
+  if (!NOT_ASCII.test(text)) return text.toLowerCase();
+  return latin1(unicode.lowerCase(Buffer.from(text, "latin1")));
 }
 
-function foldByte(byte: number): number {
-  return byte >= 0x41 && byte <= 0x5a ? byte + 0x20 : byte;
+function folded({ isPlainText }: IndexDefinition, word: Uint8Array): Uint8Array {
+  if (word.length > NORMALIZED_BYTES_MAX) return unicode.lowerCase(word);
+  return unicode.normalized(word, isPlainText === true);
 }
 
-/** Whether the index ignores a word, which may be in any case. */
-export function isStopWord({ stopWords }: IndexDefinition, word: string): boolean {
-  if (word.length > STOP_WORD_BYTES_MAX) return false;
-  if (stopWords === null) return DEFAULT_STOP_WORDS.has(foldCase(word));
-  let words = stopWordSets.get(stopWords);
-  if (words === undefined) stopWordSets.set(stopWords, (words = new Set(stopWords.map(foldCase))));
-  return words.has(foldCase(word));
+/** Returns a word or a pattern as an index stores it. */
+export function foldWord(definition: IndexDefinition, word: string): string {
+  if (!NOT_ASCII.test(word)) return word.toLowerCase();
+  return latin1(folded(definition, Buffer.from(word, "latin1")));
 }
 
-/** Returns the English stem of a word in lower case. */
-export function stemOf(word: string): string {
-  return word.length < STEMMED_BYTES_MIN || word.length > STEMMED_BYTES_MAX ? word : stem(word);
+/** Whether the index ignores a word, which need not be folded. */
+export function isStopWord(definition: IndexDefinition, word: string): boolean {
+  const { stopWords } = definition;
+  if (word.length > STOP_WORD_BYTES_MAX || stopWords?.length === 0) return false;
+  if (stopWords === null) return DEFAULT_STOP_WORDS.has(foldWord(definition, word));
+  let words = stopWordSets.get(definition);
+  if (words === undefined) {
+    words = new Set(stopWords.map((each) => foldWord(definition, each)));
+    stopWordSets.set(definition, words);
+  }
+  return words.has(foldWord(definition, word));
 }
 
 /** Reads the words of a text, without the backslashes of escapes. It folds ASCII letters. */
@@ -58,17 +85,23 @@ export class WordReader {
   /** The current word is the first `length` bytes. It can be empty, and must then be skipped. */
   word: Uint8Array = new Uint8Array(64);
   length = 0;
-  isAscii = true;
-  /** The number of bytes that were read. */
+  /** Whether the word is incomplete without a call of `fold`. */
+  needsFolding = false;
+  /** Whether the word is one character of a script without spaces. */
+  isUnspaced = false;
+  /** The word's range in the text. */
+  from = 0;
   at = 0;
   #text: Uint8Array = this.word;
-  /** The length of an unfinished word, and the union of its bits. */
+  #roles = SYNTAXES.plain;
+  /** The length of an unfinished word, and the union of its characters' flags. */
   #begunLength = 0;
-  #begunBits = 0;
+  #begunFlags = 0;
 
-  start(text: Uint8Array): void {
+  start(text: Uint8Array, syntax: WordSyntax): void {
     this.#text = text;
-    this.at = this.#begunLength = this.#begunBits = 0;
+    this.#roles = SYNTAXES[syntax];
+    this.at = this.#begunLength = this.#begunFlags = 0;
   }
 
   /** Advances to the next word, or returns false at the end of the text. */
@@ -77,26 +110,49 @@ export class WordReader {
     let { at, word } = this;
     if (at >= text.length) return false;
     const end = Math.min(text.length, at + READ_BYTES_MAX);
+    let roles = this.#roles;
     let length = this.#begunLength;
-    let allBits = this.#begunBits;
-    if (length === 0) while (at < end && SEPARATORS[text[at]!] === 1) at++;
+    let flags = this.#begunFlags;
+    if (length === 0) {
+      while (at < end && roles[text[at]!] === BETWEEN_WORDS) at++;
+      this.from = at;
+      this.isUnspaced = false;
+    } else if (this.isUnspaced) roles = AFTER_UNSPACED;
     for (; at < end; at++) {
       let byte = text[at]!;
-      if (SEPARATORS[byte] === 1) break;
-      if (byte === BACKSLASH) {
-        if (++at === text.length) break;
+      const role = roles[byte];
+      if (role === BETWEEN_WORDS) break;
+      if (role === MULTIBYTE) {
+        const code = unicode.codeAt(text, at);
+        const last = at + unicode.sizeOf(code) - 1;
+        const own = unicode.kindOf(code);
+        const kind = own & unicode.KIND_MASK;
+        if (length > 0) {
+          if (kind < unicode.MARK && (kind !== unicode.LETTER || this.isUnspaced)) break;
+        } else if (kind === unicode.UNSPACED) {
+          this.isUnspaced = true;
+          roles = AFTER_UNSPACED;
+        } else if (kind !== unicode.LETTER) {
+          this.from = (at = last) + 1;
+          continue;
+        }
+        flags |= own;
+        if (length + 4 > word.length) word = this.#grow();
+        while (at < last) word[length++] = text[at++]!;
         byte = text[at]!;
+      } else if (role === ESCAPE) {
+        if (at + 1 === text.length || text[at + 1]! >= 0x80) continue;
+        byte = text[++at]!;
       }
       if (length === word.length) word = this.#grow();
-      word[length++] = foldByte(byte);
-      allBits |= byte;
+      word[length++] = byte >= 0x41 && byte <= 0x5a ? byte + 0x20 : byte;
     }
     this.at = at;
     const isFinished = at < end || at >= text.length;
     this.#begunLength = isFinished ? 0 : length;
-    this.#begunBits = isFinished ? 0 : allBits;
+    this.#begunFlags = isFinished ? 0 : flags;
     this.length = isFinished ? length : 0;
-    this.isAscii = !isFinished || allBits < 0x80;
+    this.needsFolding = isFinished && (flags & unicode.VARIES) !== 0;
     return true;
   }
 
@@ -106,11 +162,43 @@ export class WordReader {
     return (this.word = larger);
   }
 
-  /** Folds the case of a word that is not ASCII. It is separate, because it is much slower. */
-  foldUnicode(): void {
-    const folded = foldCase(latin1(this.word.subarray(0, this.length)));
-    while (folded.length > this.word.length) this.#grow();
-    this.word.set(Buffer.from(folded, "latin1"));
-    this.length = folded.length;
+  /** Folds the characters beyond ASCII. It is separate, because it is much slower. */
+  fold(definition: IndexDefinition): void {
+    const word = folded(definition, this.word.subarray(0, this.length));
+    while (word.length > this.word.length) this.#grow();
+    this.word.set(word);
+    this.length = word.length;
   }
+}
+
+/** A word of a query, as it was written. */
+export interface QueryWord {
+  readonly text: string;
+  readonly isUnspaced: boolean;
+  /** Whether it directly follows another character of a script without spaces. */
+  readonly continuesRun: boolean;
+}
+
+/** Lists the words in a text. Escapes stay in them. */
+export function* wordsIn(text: string, syntax: WordSyntax): Generator<QueryWord, void, void> {
+  const reader = new WordReader();
+  reader.start(Buffer.from(text, "latin1"), syntax);
+  for (let runEnd = -1; reader.next();) {
+    const { from, at, length, isUnspaced } = reader;
+    if (length === 0) continue;
+    yield { text: text.slice(from, at), isUnspaced, continuesRun: isUnspaced && from === runEnd };
+    runEnd = isUnspaced ? at : -1;
+  }
+}
+
+/**
+ * Divides an ordinary JavaScript string as an index does, for the parameters of a query. A run of
+ * Chinese or Japanese characters stays together, and the server searches it as a phrase.
+ */
+export function splitText(text: string, isPlainText = true): string[] {
+  const parts: string[] = [];
+  for (const word of wordsIn(latin1(Buffer.from(text)), isPlainText ? "plain" : "escaped")) {
+    parts.push((word.continuesRun ? parts.pop()! : "") + word.text.replaceAll(/\\([^]?)/g, "$1"));
+  }
+  return parts.map((part) => Buffer.from(part, "latin1").toString());
 }

@@ -55,6 +55,9 @@ const create: Change = async (session, args, catalog) => {
   if (session.state.database !== 0) throw new SearchError("Cannot create index on db != 0");
   const [name, definition] = [newNameOf(args), parseDefinition(wordsOf(args, 2))];
   requireAccess(session, args, definition, false);
+  const hasTextOptions = definition.isPlainText ?? definition.language !== undefined;
+  if (hasTextOptions && !session.server.level.supports("textOptions"))
+    throw new SearchError(UPGRADE_REQUIRED);
   if (definition.skipsInvalid && !session.server.level.supports("indexFailures"))
     throw new SearchError(UPGRADE_REQUIRED);
   await catalog.change((id) => {
@@ -138,7 +141,8 @@ export const definitionCommands: readonly SessionCommand[] = family("search", [
     summary: "Creates a search index over the hashes or JSON documents with the given prefixes.",
     syntax:
       "index [ON type] [PREFIX count:integer prefix [prefix ...]] [SCORE score:double] " +
-      "[STOPWORDS count:integer [word [word ...]]] [SKIPINVALID] SCHEMA field type [option [option ...]]",
+      "[STOPWORDS count:integer [word [word ...]]] [LANGUAGE language] [PLAINTEXT] [SKIPINVALID] " +
+      "SCHEMA field type [option [option ...]]",
     arity: -2,
     complexity: "O(1), and the index is built in the background",
     since: "8.0.0",

@@ -47,6 +47,10 @@ function write(value: Value, reply: ReplyWriter): void {
   }
 }
 
+function indexOptionsOf({ isPlainText, skipsInvalid }: IndexDefinition): string[] {
+  return [...(isPlainText ? ["PLAINTEXT"] : []), ...(skipsInvalid ? ["SKIPINVALID"] : [])];
+}
+
 function optionsOf(field: Field): Record<string, Value> {
   if (field.type === "TEXT") return { WEIGHT: new Double(field.weight) };
   if (field.type === "TAG") return { SEPARATOR: field.separator };
@@ -102,11 +106,16 @@ async function info(session: Session, args: Args): Promise<LateReply> {
     all.reduce((total, stats) => total + stats[name], 0);
   const failed = all.flatMap(({ lastFailure }) => lastFailure ?? []);
   const lastFailure = failed.sort((left, right) => (left.key < right.key ? -1 : 1)).at(-1);
-  const { on, prefixes, score, stopWords, fields } = definition;
+  const { on, prefixes, score, stopWords, language, fields } = definition;
   const value: Value = {
     index_name: index.name,
-    index_options: [],
-    index_definition: { key_type: on, prefixes, default_score: new Double(score) },
+    index_options: indexOptionsOf(definition),
+    index_definition: {
+      key_type: on,
+      prefixes,
+      ...(language !== undefined && { default_language: language }),
+      default_score: new Double(score),
+    },
     attributes: fields.map((field) => attributeOf(field, definition, session.protocol)),
     num_docs: sum("documents"),
     max_doc_id: sum("documents"),
@@ -154,7 +163,8 @@ async function listProgress(session: Session, args: Args): Promise<LateReply> {
       progress: new Double(fraction),
       ...(error !== null && { error }),
       attributes: definition.fields.map((each) => attributeOf(each, definition, session.protocol)),
-      options: definition.skipsInvalid ? ["SKIPINVALID"] : [],
+      options: indexOptionsOf(definition),
+      language: definition.language ?? "english",
       ...(definition.stopWords !== null && { stopwords: definition.stopWords }),
     };
   };
