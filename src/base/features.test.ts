@@ -21,7 +21,7 @@ test("each feature keeps its level", () => {
     16 revokedLocks previews facets orderedFeed pollAddresses joinPasswords stagedResyncs
       importLocks
       atomicReads indexFailures
-      mergedMasters defaultDialect`;
+      mergedMasters searchWindows defaultDialect`;
   const words = LEVELS.slice(1).flatMap(({ level, features }) => [`${level}`].concat(features));
   expect(words).toEqual(pinned.trim().split(/\s+/));
   expect(Object.keys(LEVEL_OF)).toEqual(LEVELS.flatMap(({ features }) => features));

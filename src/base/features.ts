@@ -57,6 +57,7 @@ export const LEVELS = [
       "atomicReads",
       "indexFailures",
       "mergedMasters",
+      "searchWindows",
       "defaultDialect",
     ],
   },

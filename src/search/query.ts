@@ -89,7 +89,7 @@ export type Order =
   | { readonly by: "field"; readonly field: number; readonly isDescending: boolean }
   | { readonly by: "distance"; readonly alias: string; readonly isDescending: boolean };
 
-export type Scorer = "BM25STD" | "BM25" | "TFIDF" | "DISMAX" | "DOCSCORE";
+export type Scorer = "BM25STD" | "BM25" | "TFIDF" | "TFIDF.DOCNORM" | "DISMAX" | "DOCSCORE";
 
 /** A query, with the order, number and contents of the hits that a shard returns. */
 export interface ShardQuery {
@@ -101,6 +101,8 @@ export interface ShardQuery {
    * ascending distance, and otherwise all `k`.
    */
   readonly count: number;
+  /** How many of those hits the reply skips. */
+  readonly offset?: number;
   /** Whether the query fails with more than `count` matches, so that no hits are needed then. */
   readonly needsAll?: boolean;
   /** Null if no score is needed. */
@@ -115,6 +117,22 @@ export interface ShardQuery {
    * document counts once, under the first stored value of a tag field, which may be JSON text.
    */
   readonly facets?: { readonly fields: readonly number[]; readonly areWhole: boolean };
+}
+
+/** What decides the order of a hit. */
+export type Ranked = Pick<Hit, "key" | "score" | "sortKey">;
+
+/** Which hits a shard returns for a page. Its members apply in this order. */
+export interface HitWindow {
+  /** The matches up to this rank are only counted. */
+  readonly after?: Ranked | undefined;
+  /** It replaces the `count` of the query. */
+  readonly count: number;
+  /** The position of the first hit, and the distance to each further one. */
+  readonly skip?: number;
+  readonly stride?: number;
+  /** If set, only the hits with these keys have fields. */
+  readonly loaded?: readonly string[];
 }
 
 /** A matching document. */
@@ -133,6 +151,8 @@ export interface ShardHits {
   /** The number of matches. With `query.nearest`, it is at most `k`. */
   readonly total: number;
   readonly hits: readonly Hit[];
+  /** With `HitWindow.after`, the number of matches up to that rank. */
+  readonly skipped?: number | undefined;
   /** For each field of `ShardQuery.facets`, all values of the matches in ascending order. */
   readonly facets?: readonly (readonly Facet[])[];
 }
@@ -145,7 +165,7 @@ export interface Facet {
   readonly key: string;
 }
 
-/** What scores and the limit on expanded terms need from all shards. It counts only live rows. */
+/** What scores need from all shards. It counts only live rows. */
 export interface TermCounts {
   readonly documents: number;
   readonly words: number;

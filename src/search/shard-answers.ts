@@ -20,6 +20,8 @@ export interface IndexStats {
 export type PlainCounts = readonly [documents: number, words: number, terms: [string, number][]];
 
 const SortKeyType = { missing: 0, number: 1, text: 2 } as const;
+/** In place of the number of hits, it says that `skipped` comes first. */
+const HAS_SKIPPED = 0xffff_ffff;
 /** The work between two yields, in bytes. Each hit counts as `HIT_WORK` more. */
 const STEP_WORK = 256 * 1024;
 const HIT_WORK = 2048;
@@ -62,8 +64,13 @@ export function* encodeHits(hits: ShardHits): Steps<Uint8Array> {
   return bytes;
 }
 
-function* writeHits({ total, hits, facets = [] }: ShardHits, output: ByteWriter): Steps<number> {
-  output.f64(total).u32(hits.length);
+function* writeHits(
+  { total, hits, skipped, facets = [] }: ShardHits,
+  output: ByteWriter,
+): Steps<number> {
+  output.f64(total);
+  if (skipped !== undefined) output.u32(HAS_SKIPPED).f64(skipped);
+  output.u32(hits.length);
   let yieldAt = STEP_WORK;
   for (const { key, score, sortKey, distances, fields } of hits) {
     output.sized(key).f64(score);
@@ -111,7 +118,9 @@ export function* decodeHits(answer: Uint8Array): Steps<ShardHits> {
   const total = input.f64();
   const hits: Hit[] = [];
   let values = 0;
-  for (let left = input.u32(); left > 0; left--) {
+  const first = input.u32();
+  const skipped = first === HAS_SKIPPED ? input.f64() : undefined;
+  for (let left = skipped === undefined ? first : input.u32(); left > 0; left--) {
     const [key, score, sortKey] = [input.text(), input.f64(), readSortKey(input)];
     const distances = input.list(input.u32(), (): [string, number] => [input.text(), input.f64()]);
     const fields: [string, Uint8Array][] = [];
@@ -131,5 +140,5 @@ export function* decodeHits(answer: Uint8Array): Steps<ShardHits> {
     }
     facets.push(list);
   }
-  return facets.length > 0 ? { total, hits, facets } : { total, hits };
+  return facets.length > 0 ? { total, hits, facets } : { total, hits, skipped };
 }

@@ -7,7 +7,7 @@ import type { DocumentSource, Steps } from "./documents.ts";
 import { listFailures } from "./evaluate/failures.ts";
 import { countTerms, runQuery } from "./evaluate/run-query.ts";
 import type { IndexSnapshot } from "./index/search-index.ts";
-import type { TermCounts } from "./query.ts";
+import type { HitWindow, Ranked, TermCounts } from "./query.ts";
 import {
   countsOf,
   decodeJson,
@@ -36,12 +36,34 @@ export type ShardRequest<Counts = TermCounts> =
   | { readonly kind: "stats" }
   | { readonly kind: "failures"; readonly count: number }
   | ({ readonly kind: "counts" } & QueryWords)
-  | ({ readonly kind: "hits"; readonly counts: Counts | null } & QueryWords);
+  | ({
+      readonly kind: "hits";
+      readonly counts: Counts | null;
+      readonly window?: HitWindow | undefined;
+    } & QueryWords);
 
 /** Returns the body that {@link answerShardRequest} receives. */
 export function encodeShardRequest(request: ShardRequest): Uint8Array {
-  if (request.kind !== "hits" || request.counts === null) return encodeJson(request);
-  return encodeJson({ ...request, counts: plainCounts(request.counts) });
+  if (request.kind !== "hits") return encodeJson(request);
+  const { counts, window } = request;
+  return encodeJson({
+    ...request,
+    counts: counts && plainCounts(counts),
+    window: window?.after === undefined ? window : { ...window, after: plainRank(window.after) },
+  });
+}
+
+/** JSON has no infinities, so a number is written as a list of its text. */
+function plainRank({ key, score, sortKey }: Ranked): object {
+  return {
+    key,
+    score: [`${score}`],
+    sortKey: typeof sortKey === "number" ? [`${sortKey}`] : sortKey,
+  };
+}
+
+function rankOf({ key, score, sortKey }: Ranked): Ranked {
+  return { key, score: Number(score), sortKey: Array.isArray(sortKey) ? Number(sortKey) : sortKey };
 }
 
 /** Answers a request from the state of a shard at one instant. */
@@ -62,7 +84,9 @@ export function* answerShardRequest(
   if (request.kind === "counts")
     return encodeJson(plainCounts(yield* countTerms(snapshot, shardQuery.query)));
   const counts = injectedBugs.searchScoresPerShard ? null : request.counts;
+  const window = request.window && { ...request.window };
+  if (window?.after !== undefined) window.after = rankOf(window.after);
   return yield* encodeHits(
-    yield* runQuery(snapshot, shardQuery, counts && countsOf(counts), source),
+    yield* runQuery(snapshot, shardQuery, counts && countsOf(counts), source, window),
   );
 }

@@ -19,6 +19,7 @@ export type SearchLimit =
   | "searchVectorNumbersMax"
   | "searchDocumentBytesMax"
   | "searchSegmentRowsMax"
+  | "searchResultsMax"
   | "searchRowsMax"
   | "searchMsMax"
   | "searchReplyBytesMax"
@@ -34,8 +35,7 @@ export type SearchLimit =
   | "searchCursorsMax"
   | "searchCursorBytesMax"
   | "searchCursorIdleMsMax"
-  | "searchDepthMax"
-  | "searchExpansionsMax";
+  | "searchDepthMax";
 
 /** The value and documentation of each limit. */
 export const searchLimits: Record<SearchLimit, Limit> = {
@@ -146,10 +146,16 @@ export const searchLimits: Record<SearchLimit, Limit> = {
     simulatedRange: [4, 256],
     isInternal: true,
   },
+  searchResultsMax: {
+    value: 1_000_000,
+    unit: "number",
+    description: "The offset plus the count in the `LIMIT` of `FT.SEARCH`, and `k` of `KNN`.",
+    whenExceeded: "The query is rejected.",
+  },
   searchRowsMax: {
     value: 10_000,
     unit: "number",
-    description: "Documents that a search returns or skips, and `k` of `KNN`.",
+    description: "Rows in one reply of `FT.AGGREGATE` or `FT.CURSOR READ`.",
     whenExceeded: "The query is rejected.",
   },
   searchQueryBytesMax: {
@@ -244,15 +250,9 @@ export const searchLimits: Record<SearchLimit, Limit> = {
     isInternal: true,
   },
   searchDepthMax: {
-    value: 128,
+    value: 1_024,
     unit: "number",
     description: "Nesting depth of a search query or expression.",
     whenExceeded: "The query is rejected.",
-  },
-  searchExpansionsMax: {
-    value: 10_000,
-    unit: "number",
-    description: "Words that the patterns of a query match, over all shards.",
-    whenExceeded: "The query fails.",
   },
 };

@@ -1,11 +1,8 @@
 // Defines the order of hits, and merges the hits of all shards.
 import type { Steps } from "../documents.ts";
 import { ascending, type Compare, merged, Meter, sorted } from "../index/stepwise.ts";
-import type { Hit, Order, ShardHits, ShardQuery, SortKey } from "../query.ts";
+import type { Hit, Order, Ranked, ShardHits, ShardQuery, SortKey } from "../query.ts";
 import { mergeFacets } from "./facets.ts";
-
-/** What decides the order of a hit. */
-export type Ranked = Pick<Hit, "key" | "score" | "sortKey">;
 
 /** Compares a score and a sort key with those of a hit. It returns 0 if the keys must decide. */
 export function compareValues(
@@ -36,7 +33,8 @@ export function* mergeHits(
   if (facets !== undefined) return { total, hits: [], facets: yield* mergeFacets(all, meter) };
   const lists = all.map((shard) => shard.hits);
   if (nearest === null) {
-    return { total, hits: yield* merged<Hit>(lists, comparing(order), count, meter) };
+    const skipped = all.reduce((sum, shard) => sum + (shard.skipped ?? 0), 0);
+    return { total, skipped, hits: yield* merged<Hit>(lists, comparing(order), count, meter) };
   }
   const byDistance: Compare<Hit> = (left, right) =>
     ascending(left.distances[0]![1], right.distances[0]![1]) || ascending(left.key, right.key);

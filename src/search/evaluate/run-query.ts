@@ -5,15 +5,16 @@ import { firstText } from "../index/field-values.ts";
 import { addRow, countRows, nextRow, type RowSet } from "../index/row-sets.ts";
 import type { IndexSnapshot } from "../index/search-index.ts";
 import { merged, Meter, sorted } from "../index/stepwise.ts";
-import type { Hit, Query, ShardHits, ShardQuery, SortKey, TermCounts } from "../query.ts";
+import type { Hit, HitWindow, Query, Ranked, ShardHits, ShardQuery } from "../query.ts";
+import type { SortKey, TermCounts } from "../query.ts";
 import { nearest as nearestVectors, type ScanPart } from "../vectors/vector-scan.ts";
 import { countFacets } from "./facets.ts";
 import { loadFields } from "./load-fields.ts";
-import { compareValues, comparing, type Ranked } from "./merge-hits.ts";
+import { compareValues, comparing } from "./merge-hits.ts";
 import { hasScoredWords, SegmentScores } from "./scores.ts";
 import { SegmentFilter } from "./segment-filter.ts";
-import { checkExpansions, EXPANDED, SegmentTerms } from "./segment-terms.ts";
-import { countInSegments, isPattern, termNodesOf } from "./term-counts.ts";
+import { SegmentTerms } from "./segment-terms.ts";
+import { countInSegments } from "./term-counts.ts";
 
 /** The fewest candidates that are collected before they are sorted. */
 const PENDING_MIN = 32;
@@ -29,7 +30,7 @@ interface Candidate extends Ranked {
 /** Whether the result depends on the term counts of all shards. */
 export function needsTermCounts({ query: { filter }, scorer }: ShardQuery): boolean {
   const usesRarity = scorer !== null && scorer !== "DISMAX" && scorer !== "DOCSCORE";
-  return (usesRarity && hasScoredWords(filter)) || termNodesOf(filter).some(isPattern);
+  return usesRarity && hasScoredWords(filter);
 }
 
 /** Counts the terms of a query in one shard. */
@@ -39,18 +40,15 @@ export function countTerms(snapshot: IndexSnapshot, query: Query): Steps<TermCou
   return countInSegments(snapshot, segments, query.filter);
 }
 
-/** Adds the counts of all shards, and throws if patterns match too many terms. */
+/** Adds the counts of all shards. */
 export function* sumTermCounts(all: readonly TermCounts[]): Steps<TermCounts> {
   const meter = new Meter();
   const sum = { documents: 0, words: 0, terms: new Map<string, number>() };
-  let expansions = 0;
   for (const { documents, words, terms } of all) {
     sum.documents += documents;
     sum.words += words;
     for (const [name, count] of terms) {
-      const before = sum.terms.get(name);
-      if (before === undefined && name.startsWith(EXPANDED)) checkExpansions(++expansions);
-      sum.terms.set(name, (before ?? 0) + count);
+      sum.terms.set(name, (sum.terms.get(name) ?? 0) + count);
       if (meter.spend(20)) yield;
     }
   }
@@ -63,25 +61,38 @@ export function* runQuery(
   shardQuery: ShardQuery,
   counts: TermCounts | null,
   documents: DocumentSource,
+  window: HitWindow = { count: shardQuery.count },
 ): Steps<ShardHits> {
+  const { after, count, skip, stride = 1 } = window;
   const { filter, nearest } = shardQuery.query;
   const meter = new Meter();
   const segments = snapshot.views.map((view) => new SegmentTerms(view, meter));
   const allCounts =
     counts ??
     (needsTermCounts(shardQuery) ? yield* countInSegments(snapshot, segments, filter) : NO_COUNTS);
-  const run = new QueryRun(snapshot, shardQuery, allCounts, documents, meter);
+  const run = new QueryRun(snapshot, { ...shardQuery, count }, allCounts, documents, meter);
   const filters = segments.map((terms) => new SegmentFilter(terms, documents));
   if (shardQuery.facets !== undefined) return yield* countFacets(filters, shardQuery, documents);
-  const candidates =
-    nearest === null ? yield* run.findFirst(filters) : yield* run.findNearest(filters, nearest);
+  let candidates =
+    nearest === null
+      ? yield* run.findFirst(filters, after)
+      : yield* run.findNearest(filters, nearest);
+  // Neighbors have positions only if no other shard has any, and only then does a window skip.
+  if (nearest !== null && skip !== undefined) {
+    candidates = yield* sorted<Candidate>(candidates, comparing(shardQuery.order), count, meter);
+  }
+  const loaded = window.loaded && new Set(window.loaded);
   const hits: Hit[] = [];
-  for (const candidate of candidates) hits.push(yield* run.load(candidate));
-  return { total: run.total, hits };
+  for (let at = skip ?? 0; at < candidates.length; at += stride) {
+    const candidate = candidates[at]!;
+    hits.push(yield* run.load(candidate, loaded?.has(candidate.key) ?? true));
+  }
+  return { total: run.total, hits, skipped: after && run.skipped };
 }
 
 class QueryRun {
   total = 0;
+  skipped = 0;
   readonly #snapshot: IndexSnapshot;
   readonly #request: ShardQuery;
   readonly #counts: TermCounts;
@@ -111,7 +122,7 @@ class QueryRun {
       field !== null && !field.isSortable && !(field.type === "NUMERIC" && field.isIndexed);
   }
 
-  *findFirst(filters: readonly SegmentFilter[]): Steps<readonly Candidate[]> {
+  *findFirst(filters: readonly SegmentFilter[], after?: Ranked): Steps<readonly Candidate[]> {
     const { query, count } = this.#request;
     for (const filter of filters) {
       const rows = yield* filter.match(query.filter, filter.terms.view.rows);
@@ -124,7 +135,10 @@ class QueryRun {
         const sortKey = this.#sortsByDocument
           ? yield* this.#readSortKey(filter.terms.view.segment.keyOf(row))
           : this.#sortKeyOf(filter, row, null);
-        const isKept = this.#offer(filter, row, this.#scoreOf(scores, row), sortKey);
+        const score = this.#scoreOf(scores, row);
+        const isSkipped = after !== undefined && !this.#follows(after, filter, row, score, sortKey);
+        if (isSkipped) this.skipped++;
+        const isKept = !isSkipped && this.#offer(filter, row, score, sortKey);
         if (this.#pending.length >= Math.max(PENDING_MIN, count)) yield* this.#sortPending();
         const textCost = typeof sortKey === "string" ? 20 + (sortKey.length >> 4) : 0;
         if (this.#meter.spend((isKept ? 40 : 6) + textCost)) yield;
@@ -176,7 +190,7 @@ class QueryRun {
     return candidates;
   }
 
-  *load({ key, score, sortKey, filter, row, distance }: Candidate): Steps<Hit> {
+  *load({ key, score, sortKey, filter, row, distance }: Candidate, hasFields: boolean): Steps<Hit> {
     const request = this.#request;
     const distances: [string, number][] = [];
     for (const [alias, byRow] of filter.distances) {
@@ -184,7 +198,7 @@ class QueryRun {
     }
     distances.sort(([left], [right]) => (left < right ? -1 : 1));
     if (distance !== null) distances.unshift([request.query.nearest!.alias ?? "", distance]);
-    const isLoaded = request.loadsAll || request.load.length > 0;
+    const isLoaded = hasFields && (request.loadsAll || request.load.length > 0);
     if (this.#meter.spend(isLoaded ? 300 : 30)) yield;
     const fields = isLoaded
       ? yield* loadFields(request, yield* this.#documents.load(key), this.#meter)
@@ -227,17 +241,19 @@ class QueryRun {
 
   /** Keeps a match unless enough better ones are known. Most matches need no object or string. */
   #offer(filter: SegmentFilter, row: number, score: number, sortKey: SortKey): boolean {
-    const { order, count } = this.#request;
-    const { segment } = filter.terms.view;
-    if (this.#best.length === count) {
-      const last = this.#best[count - 1]!;
-      const sign = compareValues(order, score, sortKey, last);
-      if (sign > 0 || (sign === 0 && segment.keys.isAfter(segment.keyTermOf(row), last.key))) {
-        return false;
-      }
-    }
-    this.#pending.push({ key: segment.keyOf(row), score, sortKey, filter, row, distance: null });
+    const last = this.#best[this.#request.count - 1];
+    if (last !== undefined && this.#follows(last, filter, row, score, sortKey)) return false;
+    const key = filter.terms.view.segment.keyOf(row);
+    this.#pending.push({ key, score, sortKey, filter, row, distance: null });
     return true;
+  }
+
+  /** Whether a match comes after a hit. */
+  #follows(hit: Ranked, filter: SegmentFilter, row: number, score: number, sortKey: SortKey) {
+    const sign = compareValues(this.#request.order, score, sortKey, hit);
+    if (sign !== 0) return sign > 0;
+    const { segment } = filter.terms.view;
+    return segment.keys.isAfter(segment.keyTermOf(row), hit.key);
   }
 
   *#sortPending(): Steps<void> {

@@ -84,7 +84,18 @@ export class SegmentScores {
   }
 
   /** Adds the scores of the `rows` that match a node. `isMatched` says that all of them do. */
-  *#add(
+  #add(
+    node: QueryNode,
+    rows: RowSet,
+    isMatched: boolean,
+    weight: number,
+    sums: Float64Array,
+  ): Steps<void> {
+    const steps = this.#addNode(node, rows, isMatched, weight, sums);
+    return "children" in node || "child" in node ? this.#filter.calls.call(steps) : steps;
+  }
+
+  *#addNode(
     node: QueryNode,
     rows: RowSet,
     isMatched: boolean,
@@ -180,6 +191,7 @@ export class SegmentScores {
         share = (frequency * (K1 + 1)) / (frequency + K1 * (1 - B + B * length));
       } else if (scorer === "BM25") share /= frequency + (K1 * (1 + averageWords)) / 2;
       else if (scorer === "TFIDF") share /= Math.max(1, segment.get(row, REPEATS));
+      else if (scorer === "TFIDF.DOCNORM") share /= Math.max(1, segment.get(row, WORDS));
       sums[rank]! += factor * share;
     }
   }

@@ -5,6 +5,7 @@ import type { VectorField } from "../definition.ts";
 import type { DocumentSource, Steps } from "../documents.ts";
 import { addAll, addRow, hasRow, nextRow, type RowSet, without } from "../index/row-sets.ts";
 import { HAS_VECTOR, MISSING } from "../index/segment.ts";
+import { CallStack } from "../index/stepwise.ts";
 import { NO_TERM } from "../index/term-table.ts";
 import type { QueryNode } from "../query.ts";
 import { type ScanPart, within as vectorsWithin } from "../vectors/vector-scan.ts";
@@ -19,6 +20,7 @@ export class SegmentFilter {
   readonly terms: SegmentTerms;
   /** The distances that vector ranges have found, by alias and row. */
   readonly distances: Map<string, Map<number, number>> = new Map();
+  readonly calls: CallStack = new CallStack();
   readonly #documents: DocumentSource;
 
   constructor(terms: SegmentTerms, documents: DocumentSource) {
@@ -27,7 +29,12 @@ export class SegmentFilter {
   }
 
   /** Returns the rows of `within` that match. Neither set may be changed afterward. */
-  *match(node: QueryNode, within: RowSet): Steps<RowSet> {
+  match(node: QueryNode, within: RowSet): Steps<RowSet> {
+    const steps = this.#match(node, within);
+    return "children" in node || "child" in node ? this.calls.call(steps) : steps;
+  }
+
+  *#match(node: QueryNode, within: RowSet): Steps<RowSet> {
     if (this.terms.meter.spend(100 + within.length)) yield;
     if (node.kind === "all" || node.kind === "optional" || nextRow(within, 0) < 0) return within;
     if (node.kind === "weight") return yield* this.match(node.child, within);

@@ -1,12 +1,12 @@
 // Finds the terms of one segment that the words, tags and patterns of a query stand for.
 import { Buffer } from "node:buffer";
 import { equalBytes } from "../../base/bytes.ts";
-import { limits } from "../../base/limits/limits.ts";
-import { SearchError, type Steps } from "../documents.ts";
+import type { Field } from "../definition.ts";
+import type { Steps } from "../documents.ts";
 import type { SegmentView } from "../index/live-rows.ts";
 import { addAll, addRow, countRows, hasRow, type RowSet } from "../index/row-sets.ts";
 import { STEM, WORD } from "../index/segment.ts";
-import { ascending, type Meter, sorted } from "../index/stepwise.ts";
+import { type Meter, sorted } from "../index/stepwise.ts";
 import { NO_TERM, OccurrenceReader, type TermTable } from "../index/term-table.ts";
 import type { Match, QueryNode, TextFields } from "../query.ts";
 import { isNear, matchesWildcard } from "../text/patterns.ts";
@@ -16,25 +16,17 @@ import { foldCase, foldWord } from "../text/words.ts";
 
 export type TermNode = Extract<QueryNode, { kind: "word" | "fuzzy" | "tags" }>;
 
-/** The names of the terms that patterns match start with this. */
-export const EXPANDED = "*";
+/** A number is the most edits of a fuzzy word. */
+type Pattern = Exclude<Match, "exact"> | number;
 
-/** What is scored as one term: a word, a tag, or all inflections of a stem. */
+/** What is scored as one term: a word, all inflections of a stem, or all matches of a pattern. */
 export interface TermGroup {
   /** The name in `TermCounts`. */
   readonly name: string;
-  /** In the order of their texts, so that sums are rounded alike in every segment. */
+  /** In the order of their texts if sums are rounded, so that all segments round alike. */
   readonly terms: readonly number[];
   /** A flag for each field in which an occurrence counts, or null for all. */
   readonly fields: Uint8Array | null;
-}
-
-/** Throws if the patterns of a query match too many terms. */
-export function checkExpansions(count: number): void {
-  if (count <= limits.searchExpansionsMax) return;
-  throw new SearchError(
-    `ERR the patterns of the query match more than ${limits.searchExpansionsMax} terms`,
-  );
 }
 
 export class SegmentTerms {
@@ -42,6 +34,7 @@ export class SegmentTerms {
   readonly meter: Meter;
   readonly #table: TermTable;
   readonly #groups = new Map<TermNode, readonly TermGroup[]>();
+  #cachedTerms = 0;
 
   constructor(view: SegmentView, meter: Meter) {
     this.view = view;
@@ -58,8 +51,9 @@ export class SegmentTerms {
     let groups = this.#groups.get(node);
     if (groups === undefined) {
       groups = node.kind === "tags" ? yield* this.#tagGroups(node) : yield* this.#wordGroups(node);
-      // Only a scan of the terms is worth the memory.
-      if (groups[0]?.name.startsWith(EXPANDED) ?? true) this.#groups.set(node, groups);
+      // Many patterns must not take more memory than the terms themselves.
+      for (const { terms } of groups) this.#cachedTerms += terms.length;
+      if (this.#cachedTerms <= 2 * this.#table.count) this.#groups.set(node, groups);
     }
     return groups;
   }
@@ -118,21 +112,20 @@ export class SegmentTerms {
   *#tagGroups({ field, tags }: Extract<TermNode, { kind: "tags" }>): Steps<TermGroup[]> {
     const definition = this.view.segment.definition.fields[field]!;
     const isCaseSensitive = definition.type === "TAG" && definition.isCaseSensitive;
-    const groups = new Map<number, TermGroup>();
+    const terms = new Set<number>();
     for (const tag of tags) {
       const text = isCaseSensitive ? tag.text : foldCase(tag.text);
       if (this.meter.spend(60 + text.length)) yield;
-      if (tag.match !== "exact") {
-        for (const group of yield* this.#expand(field, text, tag.match, null)) {
-          groups.set(group.terms[0]!, group);
+      if (tag.match === "exact") terms.add(this.find(field, text));
+      else {
+        for (const term of yield* this.#expand(field, text, tag.match)) {
+          terms.add(term);
+          if (this.meter.spend(10)) yield;
         }
-        continue;
       }
-      const term = this.find(field, text);
-      if (term === NO_TERM || groups.has(term)) continue;
-      groups.set(term, { name: "", terms: [term], fields: null });
     }
-    return [...groups.values()];
+    terms.delete(NO_TERM);
+    return [{ name: "", terms: [...terms], fields: null }];
   }
 
   *#wordGroups(node: Exclude<TermNode, { kind: "tags" }>): Steps<readonly TermGroup[]> {
@@ -140,8 +133,8 @@ export class SegmentTerms {
     const text = foldWord(definition, node.text);
     const fields = this.#flagsOf(node.fields, false);
     if (this.meter.spend(300 + text.length)) yield;
-    if (node.kind === "fuzzy") return yield* this.#expand(WORD, text, node.edits, fields);
-    if (node.match !== "exact") return yield* this.#expand(WORD, text, node.match, fields);
+    if (node.kind === "fuzzy") return yield* this.#pattern(text, node.edits, fields);
+    if (node.match !== "exact") return yield* this.#pattern(text, node.match, fields);
     const groups = this.#exactWord(text, fields);
     if (!node.isStemmed) return groups;
     // As in Redis, the word, its stem and the inflections of that stem each add to the score.
@@ -157,6 +150,17 @@ export class SegmentTerms {
     }
     terms.sort((left, right) => table.compare(left, right));
     return [...groups, { name: `+${stem}`, terms, fields: stemmed }];
+  }
+
+  /** As one term, a pattern favors no rare word, and has one count however many words it matches. */
+  *#pattern(text: string, match: Pattern, fields: Uint8Array | null): Steps<TermGroup[]> {
+    let terms: readonly number[] = yield* this.#expand(WORD, text, match);
+    if (terms.length === 0) return [];
+    if (this.view.segment.definition.fields.some(hasInexactSums)) {
+      const compare = (left: number, right: number): number => this.#table.compare(left, right);
+      terms = yield* sorted(terms, compare, Infinity, this.meter);
+    }
+    return [{ name: `*${match} ${text}`, terms, fields }];
   }
 
   #exactWord(text: string, fields: Uint8Array | null): TermGroup[] {
@@ -175,20 +179,15 @@ export class SegmentTerms {
     return flags;
   }
 
-  /** Scans for the live terms that match a pattern, or that are within a number of edits. */
-  *#expand(
-    kind: number,
-    text: string,
-    match: Exclude<Match, "exact"> | number,
-    fields: Uint8Array | null,
-  ): Steps<readonly TermGroup[]> {
+  /** Scans for the terms that match a pattern. */
+  *#expand(kind: number, text: string, match: Pattern): Steps<number[]> {
     const table = this.#table;
     const { meter } = this;
     const pattern = Buffer.from(text, "latin1");
     const { length } = pattern;
     const infix = match === "infix" ? new Substring(pattern) : null;
     const cost = typeof match === "number" ? 3 ** match * 4 : match === "infix" ? 12 : 2;
-    const groups: TermGroup[] = [];
+    const terms: number[] = [];
     for (let term = 0, last = table.count * table.stride; term < last; term += table.stride) {
       const start = table.startOf(term);
       const end = table.endOf(term);
@@ -203,16 +202,15 @@ export class SegmentTerms {
       else if (infix !== null) isMatch = infix.countIn(pool, start, end) > 0;
       else
         isMatch = equalBytes(pool, match === "prefix" ? start : end - length, pattern, 0, length);
-      if (!isMatch || (yield* this.countRows([term])) === 0) continue;
-      groups.push({ name: `${EXPANDED}${kind} ${table.textOf(term)}`, terms: [term], fields });
-      checkExpansions(groups.length);
-      if (meter.spend(60)) yield;
+      if (isMatch) terms.push(term);
     }
-    return yield* sorted(
-      groups,
-      (left, right) => ascending(left.name, right.name),
-      Infinity,
-      meter,
-    );
+    return terms;
   }
+}
+
+/** Whether adding a field's weight for each word of a document can round. */
+function hasInexactSums(field: Field): boolean {
+  return (
+    field.type === "TEXT" && !(field.weight < 2 ** 20 && Number.isInteger(field.weight * 1024))
+  );
 }

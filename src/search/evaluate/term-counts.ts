@@ -1,21 +1,15 @@
-// Counts the documents that have the terms of a query, for scores and the limit on expansions.
+// Counts the documents that have the terms of a query, for scores.
 import type { Steps } from "../documents.ts";
 import type { IndexSnapshot } from "../index/search-index.ts";
 import type { QueryNode, TermCounts } from "../query.ts";
-import { checkExpansions, EXPANDED, type SegmentTerms, type TermNode } from "./segment-terms.ts";
+import type { SegmentTerms, TermNode } from "./segment-terms.ts";
 
-/** Lists the nodes that have words or tags. */
-export function termNodesOf(node: QueryNode, found: TermNode[] = []): TermNode[] {
-  if ("children" in node) for (const child of node.children) termNodesOf(child, found);
-  else if ("child" in node) termNodesOf(node.child, found);
-  else if (node.kind === "word" || node.kind === "fuzzy" || node.kind === "tags") found.push(node);
+/** Lists the words that can add to a score. */
+function wordsOf(node: QueryNode, found: TermNode[] = []): TermNode[] {
+  if ("children" in node) for (const child of node.children) wordsOf(child, found);
+  else if (node.kind === "weight" || node.kind === "optional") wordsOf(node.child, found);
+  else if (node.kind === "word" || node.kind === "fuzzy") found.push(node);
   return found;
-}
-
-/** Whether a node can stand for any number of terms. */
-export function isPattern(node: TermNode): boolean {
-  if (node.kind === "tags") return node.tags.some(({ match }) => match !== "exact");
-  return node.kind === "fuzzy" || node.match !== "exact";
 }
 
 /** Counts the terms of a filter in the segments of one shard. */
@@ -24,12 +18,10 @@ export function* countInSegments(
   segments: readonly SegmentTerms[],
   filter: QueryNode,
 ): Steps<TermCounts> {
-  const nodes = termNodesOf(filter).filter((node) => node.kind !== "tags" || isPattern(node));
+  const nodes = wordsOf(filter);
   const terms = new Map<string, number>();
-  let expansions = 0;
   for (const segment of segments) {
-    // Exact tags have no name, because they are neither scored nor limited.
-    const counted = new Set([""]);
+    const counted = new Set<string>();
     for (const node of nodes) {
       for (const { name, terms: members } of yield* segment.groupsOf(node)) {
         if (segment.meter.spend(40)) yield;
@@ -37,7 +29,6 @@ export function* countInSegments(
         counted.add(name);
         const count = yield* segment.countRows(members);
         if (count === 0) continue;
-        if (name.startsWith(EXPANDED) && !terms.has(name)) checkExpansions(++expansions);
         terms.set(name, (terms.get(name) ?? 0) + count);
       }
     }

@@ -17,7 +17,16 @@ const definition = parseDefinition(
 const [TAGS, SIZE, PLACE, VECTOR] = [3, 4, 5, 6];
 const WORDS = "run runs Running runner cat cats cart the of dog dogs a1 walk walked".split(" ");
 const MATCHES = ["exact", "prefix", "suffix", "infix", "wildcard"] as const;
-const SCORERS = ["BM25STD", "BM25STD", "BM25STD", "BM25", "TFIDF", "DISMAX", "DOCSCORE"] as const;
+const SCORERS = [
+  "BM25STD",
+  "BM25STD",
+  "BM25STD",
+  "BM25",
+  "TFIDF",
+  "TFIDF.DOCNORM",
+  "DISMAX",
+  "DOCSCORE",
+] as const;
 const SLOTS = 12;
 const slotOf = (key: string): number => Number(key.slice(1)) % SLOTS;
 

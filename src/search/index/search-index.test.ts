@@ -1,7 +1,7 @@
 // Tests how documents are indexed and returned, and how an index changes and frees memory.
 import { Buffer } from "node:buffer";
-import { afterEach, describe, expect, test } from "vitest";
-import { changeLimits } from "../../base/limits/limits.ts";
+import { describe, expect, test } from "vitest";
+import { limits } from "../../base/limits/limits.ts";
 import { SearchError, type Steps } from "../documents.ts";
 import type { ShardHits } from "../query.ts";
 import { parseDefinition } from "../syntax/definition-syntax.ts";
@@ -39,8 +39,6 @@ class Fixture {
 const flagsOf = (slot: number): Uint8Array => new Uint8Array(16_384).fill(1, slot, slot + 1);
 const distinctWords = (count: number): string =>
   Array.from({ length: count }, (_, at) => `w${at.toString(36)}`).join(" ");
-
-afterEach(() => changeLimits({}));
 
 describe("text", () => {
   const fixture = new Fixture("SCHEMA t TEXT INDEXEMPTY", {
@@ -258,14 +256,29 @@ test("due keys are found across blocks, and are not reported after their removal
   expect(fixture.index.dueKeys(1_000, 9)).toEqual(["0", "600", "900"]);
 });
 
-test("the limit on expansions counts the live terms of all shards", () => {
-  changeLimits({ searchExpansionsMax: 2 });
-  const fixture = new Fixture("SCHEMA t TEXT", { a: { t: "abc abd" } });
-  finish(fixture.put("b", { t: "abd abe" }, 1));
-  expect(() => fixture.keys("ab*")).toThrow(SearchError);
+test("a pattern matches any number of words, and does not favor rare ones", () => {
+  const fixture = new Fixture("SCHEMA t TEXT u TEXT", {
+    a: { t: "wide open" },
+    b: { t: "wide shut" },
+    c: { t: "wyvern egg" },
+  });
+  finish(fixture.put("d", { u: distinctWords(12_000) }, 1));
+  const whole = fixture.search("@t:w*");
+  expect(whole.hits.map(({ key }) => key)).toEqual(["a", "b", "c"]);
+  expect(new Set(whole.hits.map(({ score }) => score)).size).toBe(1);
+  expect(fixture.search("w*").total).toBe(4);
   const shards = [fixture.index, fixture.index.splitOff(flagsOf(1))];
-  expect(() => fixture.search("ab*", "NOCONTENT", shards)).toThrow(SearchError);
-  expect(fixture.keys("ab*")).toBe("a");
+  expect(fixture.search("@t:w*", "DIALECT 2", shards)).toEqual(whole);
+});
+
+test("the deepest queries fit on the stack", () => {
+  const fixture = new Fixture("SCHEMA t TEXT g TAG", { a: { t: "x y", g: "a" }, b: { g: "b" } });
+  const depth = limits.searchDepthMax - 1;
+  expect(fixture.keys(`${"(".repeat(depth)}@g:{a}${" | @g:{c})".repeat(depth)}`)).toBe("a");
+  expect(fixture.keys(`${"-".repeat(depth)}x`)).toBe("b");
+  const query = `${"(z|x ".repeat(depth)}y${")=>{$weight:1}".repeat(depth)}`;
+  expect(fixture.keys(query, "DIALECT 2 SORTBY g")).toBe("a");
+  expect(fixture.keys(`${"(x ".repeat(depth)}y${")=>{$weight:1}".repeat(depth)}`)).toBe("a");
 });
 
 test("each scorer follows its formula", () => {
@@ -278,6 +291,7 @@ test("each scorer follows its formula", () => {
     BM25STD: 0.5 * ((Math.log(8 / 3) * 8.8) / 5.65 + (Math.log(1.6) * 4.4) / 3.65),
     BM25: 0.5 * ((2 * 4) / 5.8 + 2 / 3.8),
     TFIDF: 0.5 * ((2 * 4) / 2 + 2 / 2),
+    "TFIDF.DOCNORM": 0.5 * ((2 * 4) / 3 + 2 / 3),
     DISMAX: 4,
     DOCSCORE: 0.5,
   };

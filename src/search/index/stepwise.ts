@@ -19,6 +19,28 @@ export class Meter {
   }
 }
 
+/** Runs recursive steps from a loop, because a thousand nested generators overflow the stack. */
+export class CallStack {
+  readonly #calls: Steps<unknown>[] = [];
+  #result: unknown;
+
+  *call<Result>(steps: Steps<Result>): Steps<Result> {
+    const calls = this.#calls;
+    // An inner call pauses its caller, and leaves the steps to the outermost one.
+    if (calls.push(steps) > 1) yield;
+    else {
+      for (let depth = 1; depth > 0; depth = calls.length) {
+        const step = calls[depth - 1]!.next();
+        if (step.done === true) {
+          calls.pop();
+          this.#result = step.value;
+        } else if (calls.length === depth) yield step.value;
+      }
+    }
+    return this.#result as Result;
+  }
+}
+
 /** Copies the first `length` items. The source must not change meanwhile. */
 export function* copyInto<Items extends Uint8Array | Int32Array | Float64Array>(
   target: Items,

@@ -136,8 +136,8 @@ export function readNeighborCount(tokens: QueryTokens): number {
   const token = tokens.peek();
   const k = tokens.number();
   if (!Number.isInteger(k) || k < 0) throw syntaxError(token);
-  if (k <= limits.searchRowsMax) return k;
-  throw new SearchError(`ERR KNN can return at most ${limits.searchRowsMax} documents`);
+  if (k <= limits.searchResultsMax) return k;
+  throw new SearchError(`ERR KNN can return at most ${limits.searchResultsMax} documents`);
 }
 
 /** Reads the options of `KNN` up to `]`, and returns the name after `AS`. */

@@ -11,7 +11,14 @@ import {
   type WordReader,
 } from "./word-reader.ts";
 
-const SCORERS: readonly Scorer[] = ["BM25STD", "BM25", "TFIDF", "DISMAX", "DOCSCORE"];
+const SCORERS: readonly Scorer[] = [
+  "BM25STD",
+  "BM25",
+  "TFIDF",
+  "TFIDF.DOCNORM",
+  "DISMAX",
+  "DOCSCORE",
+];
 
 /** They can be passed to `parseQuery`. */
 export interface QueryOptions {

@@ -17,8 +17,6 @@ import {
 
 export interface SearchRequest {
   readonly shardQuery: ShardQuery;
-  readonly offset: number;
-  readonly limit: number;
   readonly hasContent: boolean;
   readonly withScores: boolean;
   readonly withSortKeys: boolean;
@@ -89,6 +87,7 @@ export function parseSearch(words: readonly string[], definition: IndexDefinitio
     query,
     order: limit === 0 && order.by === "score" ? { by: "key" } : order,
     count: limit === 0 ? 0 : offset + limit,
+    offset: limit === 0 ? 0 : offset,
     scorer: limit > 0 && (withScores || order.by === "score") ? shared.scorer : null,
     loadsAll: hasContent && returns === null,
     load: hasContent ? (returns?.load ?? sortedField(order, definition)) : [],
@@ -96,7 +95,7 @@ export function parseSearch(words: readonly string[], definition: IndexDefinitio
   };
   const withSortKeys = flags.has("WITHSORTKEYS");
   const returned = returns?.names ?? null;
-  return { shardQuery, offset, limit, hasContent, withScores, withSortKeys, returned };
+  return { shardQuery, hasContent, withScores, withSortKeys, returned };
 }
 
 function readOption(reader: WordReader, options: SearchOptions, definition: IndexDefinition): void {
@@ -126,8 +125,8 @@ function readOption(reader: WordReader, options: SearchOptions, definition: Inde
   } else if (option === "LIMIT") {
     options.offset = reader.integer(option);
     options.limit = reader.integer(option);
-    if (options.offset + options.limit > limits.searchRowsMax) {
-      throw new SearchError(`LIMIT exceeds maximum of ${limits.searchRowsMax}`);
+    if (options.offset + options.limit > limits.searchResultsMax) {
+      throw new SearchError(`LIMIT exceeds maximum of ${limits.searchResultsMax}`);
     }
   } else if (UNSUPPORTED.has(option)) throw unsupported(option);
   else {

@@ -190,7 +190,7 @@ describe("queries", () => {
     ["@p:[0 90 1 m]", "Invalid GeoFilter lat/lon"],
     ["x=>{$size: 1}", "Invalid attribute size"],
     ["*=>[KNN 1 @v $odd]", "blob size (1) does not match index's expected size (8)"],
-    ["*=>[KNN 10001 @v $blob]", "at most 10000"],
+    ["*=>[KNN 1000001 @v $blob]", "at most 1000000"],
     ["*=>[KNN 1 @v $blob AS n]", "Property `n` already exists in schema"],
   ])("%s is rejected", (text, message) => {
     expect(() => parse(text)).toThrow(message);
@@ -213,7 +213,7 @@ describe("queries", () => {
 
   test("each use of a parameter counts toward the size", () => {
     const large = `DIALECT 2 PARAMS 2 x ${"y".repeat(limits.searchQueryBytesMax / 2)}`;
-    expect(search("$x", large).limit).toBe(10);
+    expect(search("$x", large).shardQuery.count).toBe(10);
     expect(() => search("$x $x", large)).toThrow("larger");
   });
 });
@@ -267,7 +267,7 @@ describe("FT.SEARCH", () => {
     ["SCORER HAMMING", "SCORER HAMMING is not supported"],
     ["NOCONTENT what", "Unknown argument `what` at position 2"],
     ["SORTBY z", "Property `z` not loaded nor in schema"],
-    ["LIMIT 1 10000", "LIMIT exceeds maximum of 10000"],
+    ["LIMIT 1 1000000", "LIMIT exceeds maximum of 1000000"],
     ["LIMIT -1 1", "Bad arguments for LIMIT"],
     ["DIALECT 5", "DIALECT requires"],
     ["PARAMS 1 x", "pairs"],

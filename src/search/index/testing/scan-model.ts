@@ -163,11 +163,11 @@ export class ScanModel {
     const word = node.text.toLowerCase();
     const exactly = (text: string): Term => [(other) => other === text, false];
     if (node.kind === "fuzzy" || node.match !== "exact") {
-      return [...new Set(this.rows.flatMap(({ words }) => words.map(({ text }) => text)))]
-        .filter((text) =>
-          "edits" in node ? editDistance(text, word) <= node.edits : fits(text, word, node.match),
-        )
-        .map(exactly);
+      const all = [...new Set(this.rows.flatMap(({ words }) => words.map(({ text }) => text)))];
+      const matches = all.filter((text) =>
+        "edits" in node ? editDistance(text, word) <= node.edits : fits(text, word, node.match),
+      );
+      return [[(text) => matches.includes(text), false]];
     }
     if (!node.isStemmed) return [exactly(word)];
     const root = stemOf(word);

@@ -176,9 +176,9 @@ async function listProgress(session: Session, args: Args): Promise<LateReply> {
 function settings({ server }: Session): [name: string, value: string][] {
   return Object.entries({
     DEFAULT_DIALECT: dialectParameter.get(server),
-    MAXEXPANSIONS: `${limits.searchExpansionsMax}`,
-    MAXPREFIXEXPANSIONS: `${limits.searchExpansionsMax}`,
-    MAXSEARCHRESULTS: `${limits.searchRowsMax}`,
+    MAXEXPANSIONS: "unlimited",
+    MAXPREFIXEXPANSIONS: "unlimited",
+    MAXSEARCHRESULTS: `${limits.searchResultsMax}`,
     ON_TIMEOUT: "fail",
     TIMEOUT: `${limits.searchMsMax}`,
   });

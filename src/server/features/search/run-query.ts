@@ -10,9 +10,10 @@ import { RespWriter } from "../../../resp/writer.ts";
 import type { IndexDefinition } from "../../../search/definition.ts";
 import { SearchError, type Steps } from "../../../search/documents.ts";
 import { mergeHits } from "../../../search/evaluate/merge-hits.ts";
+import { fetchPage, fromOffset } from "../../../search/evaluate/pages.ts";
 import { needsTermCounts, sumTermCounts } from "../../../search/evaluate/run-query.ts";
 import { describeFault, INTERNAL_ERROR } from "../../../search/faults.ts";
-import type { ShardHits, ShardQuery, TermCounts } from "../../../search/query.ts";
+import type { HitWindow, ShardHits, ShardQuery, TermCounts } from "../../../search/query.ts";
 import { decodeCounts, decodeHits } from "../../../search/shard-answers.ts";
 import {
   encodeShardRequest,
@@ -140,7 +141,7 @@ export function askShards(
 }
 
 /**
- * Returns the merged hits of all shards, in their final order.
+ * Returns the merged hits of all shards from the query's offset on, in their final order.
  *
  * @param words The client's words from the query text on, which each shard parses again.
  * @param shardQuery What the command's parser has made of them.
@@ -152,17 +153,29 @@ export async function fetchHits(
   words: readonly string[],
   shardQuery: ShardQuery,
 ): Promise<ShardHits> {
-  const needsCounts = needsTermCounts(shardQuery);
-  const ask = (counts: TermCounts | null): Promise<Uint8Array[]> =>
-    askShards(session, index, { kind: "hits", command, words, counts });
-  const isAlone = session.server.backend.search.shardCount === 1;
-  let answers = !needsCounts || isAlone ? await ask(null) : null;
-  // The only shard may have split in the meantime.
-  if (answers === null || (needsCounts && answers.length > 1)) {
-    const counts = await askShards(session, index, { kind: "counts", command, words });
-    answers = await ask(await runSteps(session, sumAnswers(counts)));
+  const { backend, level } = session.server;
+  const { count, offset = 0 } = shardQuery;
+  let counts: TermCounts | null = null;
+  const ask = (window?: HitWindow): Promise<Uint8Array[]> =>
+    askShards(session, index, { kind: "hits", command, words, counts, window });
+  const merge = (answers: Uint8Array[], window?: HitWindow): Promise<ShardHits> =>
+    runSteps(
+      session,
+      mergeAnswers(window ? { ...shardQuery, count: window.count } : shardQuery, answers),
+    );
+  const hasWindows = level.supports("searchWindows");
+  if (backend.search.shardCount === 1) {
+    const answers = await ask(hasWindows ? { count, skip: offset } : undefined);
+    // The only shard may have split in the meantime.
+    if (answers.length === 1) return fromOffset(await merge(answers), hasWindows ? 0 : offset);
   }
-  return runSteps(session, mergeAnswers(shardQuery, answers));
+  if (needsTermCounts(shardQuery)) {
+    const answers = await askShards(session, index, { kind: "counts", command, words });
+    counts = await runSteps(session, sumAnswers(answers));
+  }
+  const askAll = async (window?: HitWindow): Promise<ShardHits> => merge(await ask(window), window);
+  if (!hasWindows) return fromOffset(await askAll(), offset);
+  return fetchPage(shardQuery, backend.search.shardCount, askAll);
 }
 
 function* sumAnswers(answers: readonly Uint8Array[]): Steps<TermCounts> {

@@ -28,8 +28,8 @@ async function search(session: Session, args: Args): Promise<LateReply> {
 }
 
 function* writeResults(request: SearchRequest, found: ShardHits, reply: ReplyWriter): Steps<void> {
-  const { offset, limit, hasContent, withScores, withSortKeys } = request;
-  const hits = found.hits.slice(offset, offset + limit);
+  const { hasContent, withScores, withSortKeys } = request;
+  const { hits } = found;
   const parts = 1 + Number(withScores) + Number(withSortKeys) + Number(hasContent);
   const isResp3 = reply.protocol === 3;
   const label = (name: string): void => (isResp3 ? reply.simple(name) : undefined);
