@@ -193,6 +193,32 @@ const ROWS: readonly Row[] = [
     },
   },
   {
+    code: "index-building",
+    alerts: ["Problem"],
+    holdsPod: true,
+    async cause({ site, victim, observer }) {
+      const { indexes } = victim.server!.cluster.node.system;
+      const spy = vi.spyOn(indexes, "step").mockReturnValue("done");
+      await site.command("HSET a n 1");
+      await site.command("FT.CREATE index SCHEMA n NUMERIC");
+      await site.advance(2_000);
+      expect(problemsAt(observer)[0]!.summary).toMatch(/is building 1 search index \(0%\)$/);
+      return () => {
+        spy.mockRestore();
+        indexes.update();
+      };
+    },
+  },
+  {
+    code: "index-failures",
+    alerts: ["Problem"],
+    async cause({ site }) {
+      await site.command("FT.CREATE index SCHEMA n NUMERIC");
+      await site.command("HSET a n soon");
+      return () => site.command("HSET a n 1");
+    },
+  },
+  {
     code: "no-failover",
     alerts: [],
     nodes: 2,

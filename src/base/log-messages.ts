@@ -115,6 +115,7 @@ export const LOG_MESSAGES = [
   "the surviving replica of a shard cannot be used",
   "transferring leadership to drain this node",
   "transferring leadership to balance leaders",
+  "transferring leadership while search indexes are built",
   "new node waits for its share of the data",
   "balancer: rebalancing",
   "balancer: rebalancing recommended",

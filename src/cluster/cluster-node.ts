@@ -524,6 +524,7 @@ function newMembership(node: KvorumNode, transport: PeerTransport): Membership {
   const { memberDirectory: members, heartbeats, sickness, quorum, sharding, policy } = node;
   const waiters = new TickWaiters(environment);
   const membershipLeader = new MembershipLeader({
+    heartbeats: node.heartbeats,
     environment,
     identity,
     replicas,

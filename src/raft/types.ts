@@ -347,6 +347,7 @@ export type ElectionCause =
   | "clock"
   | "diskFull"
   | "corruption"
+  | "indexing"
   | "unknown";
 
 /** The cause of the election for a term. It is only reported, and does not affect Raft. */

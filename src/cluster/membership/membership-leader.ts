@@ -36,6 +36,7 @@ import type { QuorumChecks } from "./quorum-checks.ts";
 import { isAddressTaken, predecessorOf, withoutStaleSuccessors } from "./successors.ts";
 import type { ReplicaSet } from "../../replica/replica-set.ts";
 import type { Identity } from "../data-dir/identity.ts";
+import type { Heartbeats } from "../heartbeats.ts";
 import type { LocalShards } from "../local-shards.ts";
 import type { NodeEnvironment } from "../node-environment.ts";
 import type { ShardingPolicy } from "../rebalance/planner/sharding-policy.ts";
@@ -65,6 +66,7 @@ interface MembershipLeaderDeps {
   readonly shards: LocalShards;
   readonly members: MemberDirectory;
   readonly sickness: SicknessWatch;
+  readonly heartbeats: Heartbeats;
   readonly quorum: QuorumChecks;
   readonly waiters: TickWaiters;
   readonly policy: ShardingPolicy;
@@ -396,6 +398,7 @@ export class MembershipLeader {
       lagging: new Set(lags.filter(isLagExcessive).map(({ nodeId }) => nodeId)),
       replaced: new Set(inactive.filter((id) => this.#isReplaced(id))),
       sick: new Set(ids.filter((id) => sickness.isUnfit(id))),
+      indexing: new Set(ids.filter((id) => this.#deps.heartbeats.isIndexing(id))),
       draining: new Set(shards.plan.drained),
       isUnreplicated: (policy.appliedReplicationFactor ?? shards.plan.copies) === 1,
       failureDomainOf: members.failureDomainOf,

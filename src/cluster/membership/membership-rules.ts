@@ -39,6 +39,8 @@ export interface MembershipView {
   readonly draining?: ReadonlySet<number>;
   /** The members that are sick. They get a vote only if the group would otherwise lack one. */
   readonly sick?: ReadonlySet<number>;
+  /** The members that are building a search index. */
+  readonly indexing?: ReadonlySet<number>;
   /** Whether the replication factor is 1. A second host then gets no vote. */
   readonly isUnreplicated?: boolean;
   readonly failureDomainOf: FailureDomainOf;
@@ -282,10 +284,14 @@ export function planRemoval(view: MembershipView, id: number): RemovalPlan {
 
 /**
  * Returns the active voter with the most up-to-date log, as the leadership transfer target, or 0.
+ * It prefers one that is not sick, and among those one that can answer searches at once.
  */
 export function transferTargetOf(view: MembershipView): number {
   const fit = view.progress.filter(({ id }) => view.sick?.has(id) !== true);
-  return mostCurrentVoter({ ...view, progress: fit }) || mostCurrentVoter(view);
+  const ready = fit.filter(({ id }) => !view.indexing?.has(id) && !view.lagging?.has(id));
+  const best = (progress: MembershipView["progress"]): number =>
+    mostCurrentVoter({ ...view, progress });
+  return best(ready) || best(fit) || best(view.progress);
 }
 
 function mostCurrentVoter({ conf, progress }: MembershipView): number {

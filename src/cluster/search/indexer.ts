@@ -50,12 +50,19 @@ export class Indexer {
   /** The key whose copy has paused last. It is reset if that copy is no longer valid. */
   #copiedKey: string | null = null;
 
-  constructor(reader: KeyReader, definition: IndexDefinition, index?: SearchIndex) {
+  /** @param isReplaying Whether the keys are yet to arrive, so that no build is trivial. */
+  constructor(
+    reader: KeyReader,
+    definition: IndexDefinition,
+    isReplaying: boolean,
+    index?: SearchIndex,
+  ) {
     this.#reader = reader;
     this.definition = definition;
     this.index = index ?? new SearchIndex(definition);
     if (index !== undefined) return;
-    if (reader.database.keys > 0) this.#unscanned = new Uint8Array(SLOT_COUNT).fill(1);
+    if (reader.database.keys > 0 || isReplaying)
+      this.#unscanned = new Uint8Array(SLOT_COUNT).fill(1);
     else this.#isBuilt = true;
   }
 
@@ -162,7 +169,7 @@ export class Indexer {
     // A change reads nothing, so it never waits.
     while (this.#change !== null) this.step();
     if (this.fault !== null) return null;
-    const target = new Indexer(reader, this.definition, this.index.splitOff(slots));
+    const target = new Indexer(reader, this.definition, false, this.index.splitOff(slots));
     target.#isBuilt = this.#isBuilt;
     target.#nowMs = this.#nowMs;
     moveKeys(this.#dirty, target.#dirty, slots);

@@ -137,6 +137,22 @@ test("leadership is not balanced toward a node that is building an index", async
   await cluster.until("the leaders are balanced", () => ledCount() === 2);
 });
 
+test("a document that changes while it is copied is read again", async () => {
+  changeLimits({ searchStepsMax: 2 });
+  const { cluster, node } = await single();
+  cluster.iterationMs = 1;
+  const definition = parseDefinition("ON JSON SCHEMA $.a[*].n AS n NUMERIC SORTABLE".split(" "));
+  node.search.setDefinitions([definition]);
+  const run = (...args: string[]) => cluster.world.settle(cluster.client(1).run(...args));
+  const items = Array.from({ length: 20_000 }, (_, n) => ({ n }));
+  await run("JSON.SET", "doc", "$", JSON.stringify({ a: items }));
+  await run("JSON.ARRTRIM", "doc", "$.a", "5", "9");
+  const { index } = node.system.indexes.indexerOf(definition)!;
+  expect(index.rowCount).toBe(0);
+  await cluster.until("the index is current", () => node.search.dirtyKeys === 0);
+  expect(index.snapshot()).toMatchObject({ documents: 1, records: 5 });
+});
+
 test("a dropped index is kept for an equal definition, and is then freed", async () => {
   const { cluster, node } = await single();
   node.search.setDefinitions([DEFINITION]);

@@ -74,7 +74,7 @@ export class NodeSearch {
     if (before.size + definitions.length === 0) return;
     this.#defined = new Set();
     for (const definition of definitions) {
-      const id = this.#idOf(definition);
+      const id = this.idOf(definition);
       this.#defined.add(id);
       this.wanted.set(id, definition);
       this.#leaving.get(id)?.timer.cancel();
@@ -91,7 +91,7 @@ export class NodeSearch {
 
   /** Returns the ID of a query's definition. A query can arrive before its definition does. */
   use(definition: IndexDefinition): string {
-    const id = this.#idOf(definition);
+    const id = this.idOf(definition);
     if (this.#defined.has(id)) return id;
     this.#keep(id, false);
     if (this.wanted.has(id)) return id;
@@ -101,7 +101,7 @@ export class NodeSearch {
   }
 
   /** Equal definitions have the same ID, and so share an index. */
-  #idOf(definition: IndexDefinition): string {
+  idOf(definition: IndexDefinition): string {
     let id = this.#ids.get(definition);
     if (id === undefined) this.#ids.set(definition, (id = JSON.stringify(definition)));
     return id;

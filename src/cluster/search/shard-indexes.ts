@@ -154,6 +154,16 @@ export class ShardIndexes implements ChangeObserver {
     } else this.#follow();
   }
 
+  /** Returns undefined if the index was abandoned. */
+  indexerOf(definition: IndexDefinition): Indexer | undefined {
+    return this.#byId.get(this.#search.idOf(definition));
+  }
+
+  /** Whether every index has had its first build. Later scans, as after a migration, are short. */
+  get isBuilt(): boolean {
+    return this.#indexers.every(({ isBuilt }) => isBuilt);
+  }
+
   /** The number of indexes that cannot answer until a scan has ended. */
   get building(): number {
     return this.#indexers.filter(({ isBuilt, isScanning }) => !isBuilt || isScanning).length;
@@ -222,7 +232,7 @@ export class ShardIndexes implements ChangeObserver {
       const reader = this.#reader ?? this.#attach();
       for (const [id, definition] of wanted) {
         if (this.#byId.has(id) || this.#abandoned.has(id)) continue;
-        this.#byId.set(id, new Indexer(reader, definition));
+        this.#byId.set(id, new Indexer(reader, definition, this.#isReplaying));
       }
     }
     this.#indexers = [...this.#byId.values()];
@@ -281,15 +291,19 @@ export class ShardIndexes implements ChangeObserver {
 
   // ---- background work
 
+  get #isReplaying(): boolean {
+    const { isStateLost, serving, commitIndex, appliedIndex } = this.#replica;
+    return isStateLost || (!serving && commitIndex - appliedIndex > REPLAY_ENTRIES_MAX);
+  }
+
   /**
    * Works until a monotonic time. Returns "blocked" if it must be called again a little later,
    * because nothing reports the end of tentative writes, or of a query that was woken.
    */
   step(untilMs: number): "more" | "blocked" | "done" {
-    const { keyspace, isStateLost, serving, commitIndex, appliedIndex } = this.#replica;
-    if (keyspace.store.isTentative) return "blocked";
+    if (this.#replica.keyspace.store.isTentative) return "blocked";
     this.#follow();
-    this.#isPaused = isStateLost || (!serving && commitIndex - appliedIndex > REPLAY_ENTRIES_MAX);
+    this.#isPaused = this.#isReplaying;
     if (this.#isPaused && this.isActive) return "done";
     const indexers = this.#indexers;
     for (let turns = indexers.length; turns > 0; turns--) {

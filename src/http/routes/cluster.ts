@@ -142,9 +142,9 @@ const clusterEvents = route({
   notes:
     "Returns the last 1,000 events of each kind. The `cause` of a leader change is `timeout` " +
     "(the leader failed or was cut off), `sick`, `drain`, `shutdown`, `balance`, `operator`, " +
-    "`membership`, `clock`, `diskFull`, `corruption`, `split` or `created`. It is `unknown` " +
-    "until a node reports it, and `startup` or `reconnected` if this node has only learned " +
-    "who leads.",
+    "`membership`, `clock`, `diskFull`, `corruption`, `indexing`, `split` or `created`. " +
+    "It is `unknown` until a node reports it, and `startup` or `reconnected` if this node " +
+    "has only learned who leads.",
   query: z.object({
     kind: z.enum(EVENT_KINDS).optional(),
     grouped: z

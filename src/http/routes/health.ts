@@ -25,7 +25,8 @@ const ready = route({
   notes:
     "The status is 503 if there is no leader, if the node was removed from its cluster, " +
     "while its disk is stalled, " +
-    "while it replays its log, and once it starts to shut down. If only writes are " +
+    "while it replays its log, while it rebuilds search indexes after a start and another " +
+    "node has built them, and once it starts to shut down. If only writes are " +
     "rejected (because of a full disk or `maxmemory`), the status is 200 because reads " +
     "still work, and the `status` field gives the reason.",
   isOpen: true,
@@ -45,6 +46,11 @@ const ready = route({
     systemData.refresh();
     const isLed = node.report.allShardsHaveLeaders();
     if (isLed && areUsersLoaded(context.server)) {
+      const builds = context.server.services.indexHealth?.builds();
+      if (builds?.isBehind) {
+        reply.code(503);
+        return { status: `building search indexes: ${builds.percent} %` };
+      }
       const diskStatus = node.log().healthy
         ? "ok"
         : "the log disk is full: send writes to other nodes";

@@ -73,6 +73,10 @@ export class SearchIndex {
     return this.#parts.reduce((sum, { count }) => sum + count, 0);
   }
 
+  get failures(): number {
+    return this.#parts.reduce((sum, { failures }) => sum + failures, 0);
+  }
+
   get needsCompaction(): boolean {
     return this.#parts.some(isWasteful);
   }

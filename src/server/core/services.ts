@@ -26,6 +26,7 @@ export class Services {
   readonly standby: StandbyService | null = null;
   readonly databaseGuard: DatabaseGuardService | null = null;
   readonly search: SearchService | null = null;
+  readonly indexHealth: IndexHealthService | null = null;
   readonly blockedClients: BlockingService | null = null;
   /** During CLIENT PAUSE WRITE, all writes must use a session, so that they are paused too. */
   readonly pause: { readonly holdsWrites: boolean; end(): void } | null = null;
@@ -48,6 +49,16 @@ export interface SearchService {
    * before its reply. Returns null if there are none.
    */
   submitterOf(session: Session, flush: CommandEntry | OpenTransaction): Submitter | null;
+}
+
+/** The state of this node's search indexes. */
+export interface IndexHealthService {
+  /** Returns null if all are built. `isBehind` means that a peer is ready after a restart here. */
+  builds(): { readonly count: number; readonly percent: number; readonly isBehind: boolean } | null;
+  /** Counts the documents with invalid values in the shards that this node leads. */
+  failures(): { readonly count: number; readonly shards: readonly number[] };
+  /** Describes a failure in a local replica of these shards that the session's user may list. */
+  exampleFor(session: Session, shards: readonly number[]): string | null;
 }
 
 /** Delivers Pub/Sub messages to subscribers. */

@@ -27,6 +27,7 @@ const REASONS: Readonly<Record<ElectionCause, (node: number) => string>> = {
   clock: (node) => `The clock of node ${node} was too far off`,
   diskFull: (node) => `The disk of node ${node} was full`,
   corruption: (node) => `Node ${node} had corrupt data`,
+  indexing: (node) => `Node ${node} was building search indexes`,
   unknown: (node) => `Node ${node} transferred its leadership`,
 };
 

@@ -91,7 +91,7 @@ export function info(session: Session, args: Args, reply: ReplyWriter): void {
   // The JSON reports are not regular sections and are not included in ALL, because tools that parse
   // INFO lines do not expect JSON.
   if (isLoaded && isReport) {
-    reply.verbatim("txt", reportText(statusReport(server)));
+    reply.verbatim("txt", reportText(statusReport(server, session)));
     return;
   }
   if (isLoaded && args.count === 2 && args.is(1, "CLUSTER-REPORT")) {

@@ -17,6 +17,8 @@ import type { RespServer } from "../core/resp-server.ts";
 import type { TrafficRates } from "../core/cron.ts";
 import { peerTlsOf } from "../join-command.ts";
 import { backupReports } from "./backup-report.ts";
+import type { Session } from "../core/session.ts";
+import { INDEX_FAILURES, type Problem } from "./health/problem.ts";
 import { clusterHealthOf, nodeHealthOf } from "./health/server-health.ts";
 import { migratingSlotCount, splittingShardsOf } from "./pending-splits.ts";
 import { slotCount } from "./shard-sums.ts";
@@ -41,10 +43,19 @@ export function clusterReport({ identity, report }: NodeView): ClusterReport {
   };
 }
 
-/** Returns this node's status and the problems of the cluster, for `kvorum status`. */
-export function statusReport(server: RespServer): StatusReport {
+/**
+ * Returns this node's status and the problems of the cluster, for `kvorum status`.
+ *
+ * @param viewer If given, the problems name keys that this session may read.
+ */
+export function statusReport(server: RespServer, viewer?: Session): StatusReport {
   const status = nodeStatus(server);
-  return { ...status, problems: clusterHealthOf(server, status).problems };
+  const withKey = (problem: Problem): Problem => {
+    if (problem.code !== INDEX_FAILURES || viewer === undefined) return problem;
+    const example = server.services.indexHealth?.exampleFor(viewer, problem.shards);
+    return example ? { ...problem, summary: `${problem.summary}, such as ${example}` } : problem;
+  };
+  return { ...status, problems: clusterHealthOf(server, status).problems.map(withKey) };
 }
 
 /** Returns this node's status without the problems. */

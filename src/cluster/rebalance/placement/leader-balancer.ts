@@ -35,6 +35,11 @@ const STAGGER_TOTAL_MS_MAX = 5_000;
 const BULK_TRANSFER_GAP = 8;
 /** The delay before another attempt after a transfer that changed no leader. */
 const RETRY_MS = 60_000;
+/**
+ * A leader that builds a search index hands over after this time, in which its peers would have
+ * reported a build of the same new index. It also separates the attempts.
+ */
+const INDEXING_MS = 3_000;
 
 /** A shard that this node leads, with the voters that could take over immediately. */
 export interface TransferCandidate<S> {
@@ -129,6 +134,8 @@ export class LeaderBalancer {
   readonly #steadySinceMs = new Map<number, number>();
   /** The time of the last transfer. It is reset when any leader changes. */
   #triedMs = Number.NEGATIVE_INFINITY;
+  /** The last time at which all local indexes were built, or this node handed over for them. */
+  #builtMs = Number.NEGATIVE_INFINITY;
 
   constructor(deps: LeaderBalancerDeps) {
     this.#deps = deps;
@@ -137,10 +144,12 @@ export class LeaderBalancer {
   /** Transfers leadership if that improves the balance. Called on every node tick. */
   tick(): void {
     const { environment, shards, remoteShards, identity } = this.#deps;
-    if (shards.size + remoteShards.byId.size === 1 && !this.#isDrained) return;
     const nowMs = environment.clock.monotonicMs();
     if (nowMs - this.#checkedMs < CHECK_MS) return;
     this.#checkedMs = nowMs;
+    if ([...shards.values()].every(({ indexes }) => indexes.isBuilt)) this.#builtMs = nowMs;
+    else if (nowMs - this.#builtMs >= INDEXING_MS && !this.#isDrained) this.#handOverBuilds(nowMs);
+    if (shards.size + remoteShards.byId.size === 1 && !this.#isDrained) return;
     this.#recount(nowMs);
     if (this.#leaderCounts.has(0) || nowMs - this.#triedMs < RETRY_MS) return;
     const { nodeId } = identity;
@@ -159,6 +168,20 @@ export class LeaderBalancer {
       this.#triedMs = nowMs;
       this.#transfer(next.shard, next.transferTarget);
       counts.set(nodeId, own - 1).set(next.transferTarget, targetCount + 1);
+    }
+  }
+
+  /** Transfers the shards whose indexes are being built here to voters that have them. */
+  #handOverBuilds(nowMs: number): void {
+    const { shards, environment } = this.#deps;
+    for (const { shard, transferTargets } of this.#candidates(true)) {
+      const targets = transferTargets.filter((id) => shards.plan.drained?.includes(id) !== true);
+      const to = targets[shard.id % targets.length];
+      if (to === undefined || shard.indexes.isBuilt) continue;
+      this.#builtMs = nowMs;
+      shard.replica.transferLeadership(to, "indexing");
+      const fields = { shard: shard.id, to };
+      environment.report("info", "transferring leadership while search indexes are built", fields);
     }
   }
 
@@ -235,15 +258,15 @@ export class LeaderBalancer {
   }
 
   /**
-   * Yields the shards that can be transferred now. The system shard stays unless this node is
-   * drained, because its leader does work for all shards.
+   * Yields the shards that can be transferred now. The system shard normally stays,
+   * because its leader does work for all shards.
    */
-  *#candidates(): Generator<TransferCandidate<Shard>> {
+  *#candidates(takesSystemShard = this.#isDrained): Generator<TransferCandidate<Shard>> {
     const { shards, heartbeats, sickness, sharding } = this.#deps;
     for (const shard of shards.values()) {
       const { replica, lags, id } = shard;
       if (
-        (id === SYSTEM_SHARD && !this.#isDrained) ||
+        (id === SYSTEM_SHARD && !takesSystemShard) ||
         !replica.serving ||
         replica.elections.transferee !== 0
       )

@@ -11,6 +11,7 @@ import { dialectParameter } from "./default-dialect.ts";
 import { definitionCommands } from "./definitions.ts";
 import { failureCommands } from "./failures.ts";
 import { facetCommands } from "./facets.ts";
+import { IndexHealth } from "./health.ts";
 import { infoCommands } from "./info.ts";
 import { searchCommands } from "./search.ts";
 
@@ -23,9 +24,9 @@ function totalsOf(server: RespServer): Totals {
 }
 
 export const searchFeature: Feature = {
-  parts: [IndexCatalog, Cursors],
+  parts: [IndexCatalog, IndexHealth, Cursors],
   parameters: [dialectParameter],
-  services: { search: IndexCatalog },
+  services: { search: IndexCatalog, indexHealth: IndexHealth },
   commands: [
     ...definitionCommands,
     ...searchCommands,
@@ -61,5 +62,8 @@ export const searchFeature: Feature = {
       ],
     ]),
   },
-  attach: (server, { node }) => server.get(IndexCatalog).attach(node.search),
+  attach(server, { node }) {
+    server.get(IndexCatalog).attach(node.search);
+    server.get(IndexHealth).node = node;
+  },
 };

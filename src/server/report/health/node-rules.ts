@@ -5,6 +5,7 @@ import { limits } from "../../../base/limits/limits.ts";
 import { bytesText } from "../../../base/sizes.ts";
 import type { DiskSpaceReport } from "../types.ts";
 import { listText } from "./problem-text.ts";
+import { INDEX_BUILDING, INDEX_FAILURES } from "./problem.ts";
 import type { NodeFacts, Rule } from "./rule.ts";
 
 const DAY_MS = 24 * 3_600_000;
@@ -142,6 +143,32 @@ export const nodeRules: readonly Rule<NodeFacts>[] = [
       const waitedMs = server.cron.traffic.recent.at(-1)?.waitedMs ?? 0;
       if (waitedMs < limits.failingMsMin) return null;
       return { summary: `clients of node ${nodeId} have waited for seconds without a reply` };
+    },
+  },
+  {
+    code: INDEX_BUILDING,
+    severity: "degraded",
+    meaning: "A node is building a search index, so it could not answer searches as a leader.",
+    remedy: "Wait until it has finished before you restart another node",
+    find({ nodeId, server }) {
+      const builds = server.services.indexHealth?.builds();
+      if (!builds) return null;
+      const indexes = `${builds.count} search ${builds.count === 1 ? "index" : "indexes"}`;
+      return { summary: `node ${nodeId} is building ${indexes} (${builds.percent}%)` };
+    },
+  },
+  {
+    code: INDEX_FAILURES,
+    severity: "warning",
+    meaning:
+      "A search index cannot take some values. `kvorum status` and the dashboard name a key and " +
+      "the cause to users who may run `KV.INDEXFAILURES` on that index.",
+    remedy: "List the documents with KV.INDEXFAILURES, and correct their values",
+    find({ nodeId, server }) {
+      const { count = 0, shards = [] } = server.services.indexHealth?.failures() ?? {};
+      const documents = `${count} ${count === 1 ? "document" : "documents"}`;
+      const summary = `searches miss all or part of ${documents} on node ${nodeId}`;
+      return count === 0 ? null : { shards, summary };
     },
   },
   {

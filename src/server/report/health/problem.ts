@@ -9,6 +9,10 @@ export type Severity = (typeof SEVERITIES)[number];
 /** The problem to which views add key prefixes. Reports omit those, as they need a permission. */
 export const COSTLY_SPLIT = "costly-split-ahead";
 
+/** The problem to which `INFO REPORT` adds a key, if the user may read it. */
+export const INDEX_FAILURES = "index-failures";
+export const INDEX_BUILDING = "index-building";
+
 /** Something that is wrong with a cluster. */
 export interface Problem {
   readonly code: string;

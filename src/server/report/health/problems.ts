@@ -1,5 +1,5 @@
 // Runs the health rules. Every view of a cluster's health shows the list that results.
-import { type Problem, SEVERITIES } from "./problem.ts";
+import { INDEX_BUILDING, type Problem, SEVERITIES } from "./problem.ts";
 import { capacityRules } from "./capacity-rules.ts";
 import { clusterRules } from "./cluster-rules.ts";
 import { nodeRules } from "./node-rules.ts";
@@ -47,7 +47,11 @@ export function clusterProblems(facts: ClusterFacts, reported: readonly Problem[
   }
   const impaired = impairedNodes(all);
   const broken = impairedNodes(all.filter(({ code }) => code !== "node-lagging"));
+  const building = all.flatMap(({ code, nodes }) => (code === INDEX_BUILDING ? nodes : []));
+  const searching = facts.members.filter(({ id, isUp }) => isUp && !building.includes(id));
   const withNeededNodes = (problem: Problem): Problem => {
+    if (problem.code === INDEX_BUILDING)
+      return { ...problem, neededNodes: searching.map(({ id }) => id) };
     const member = facts.members.find(({ id }) => id === problem.nodes[0]);
     if (member === undefined || !RULES.get(problem.code)?.impairsVoter) return problem;
     return { ...problem, neededNodes: nodesNeededFor(member, facts, impaired, broken) };
