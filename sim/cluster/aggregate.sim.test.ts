@@ -100,8 +100,17 @@ test("an idle cursor expires, and frees its place", async () => {
 });
 
 test("limits fail the query", async () => {
-  changeLimits({ searchCursorBytesMax: 1000, searchRowsMax: 5 });
-  expect(await send("FT.AGGREGATE idx * WITHCURSOR COUNT 1")).toMatch(/of memory/);
+  changeLimits({ searchMemoryBytesMax: 1000 });
+  expect(await send("FT.AGGREGATE idx * LOAD *")).toMatch(/^ERR the query needs more than/);
+  changeLimits({ searchMemoryBytesMax: 20_000 });
+  const replies: unknown[] = [];
+  while (typeof replies.at(-1) !== "string")
+    replies.push(await send("FT.AGGREGATE idx * WITHCURSOR COUNT 1 MAXIDLE 5000"));
+  expect(replies.length).toBeGreaterThan(2);
+  expect(replies.at(-1)).toMatch(/^ERR the cursors .* of memory/);
+  await site.advance(6000);
+  expect(await send(`FT.CURSOR DEL idx ${await openCursor()}`)).toBe("OK");
+  changeLimits({ searchRowsMax: 5 });
   expect(await send("FT.AGGREGATE idx *")).toMatch(/more than 5 rows/);
   changeLimits({ aggregateRowsMax: 5 });
   expect(await send("FT.AGGREGATE idx * GROUPBY 1 @t")).toMatch(/more than 5 documents/);

@@ -5,6 +5,7 @@ import { injectedBugs } from "../../src/base/injected-bugs.ts";
 import { strict } from "../../src/base/invariant.ts";
 import { changeLimits } from "../../src/base/limits/limits.ts";
 import { SearchGateway } from "../../src/cluster/search/search-gateway.ts";
+import { loadScripts } from "../../src/lua/loaded-engine.ts";
 import { INTERNAL_ERROR } from "../../src/search/faults.ts";
 import { SearchIndex } from "../../src/search/index/search-index.ts";
 import { Segment } from "../../src/search/index/segment.ts";
@@ -147,6 +148,8 @@ describe("replies", () => {
   });
 
   test("bad commands are rejected", async () => {
+    // Simulated time would not wait for the engine to load.
+    await loadScripts();
     const { send, last } = await start();
     changeLimits({ searchIndexesMax: 1 });
     for (const [line, error] of Object.entries({

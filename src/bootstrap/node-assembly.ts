@@ -1,4 +1,5 @@
 // Assembles a node and its server on the real platform, for the CLI and for embedded databases.
+import { getHeapStatistics } from "node:v8";
 import type { LogMessage } from "../base/log-messages.ts";
 import { DbError } from "../base/errors.ts";
 import { ClusterNode } from "../cluster/cluster-node.ts";
@@ -120,6 +121,7 @@ export async function openCluster(
       random: nodeRandom,
       disk: platform.disk,
       bootId: platform.bootId,
+      heapBytes: getHeapStatistics().heap_size_limit,
       threads: scriptThreads,
       network,
       authenticator: nodeAuthenticator,

@@ -88,6 +88,8 @@ export interface NodeEnvironment {
    * Empty if it is unknown.
    */
   readonly bootId: string;
+  /** The limit of the JavaScript heap. A simulated node has none. */
+  readonly heapBytes?: number;
   readonly report: (
     level: "info" | "warn" | "error",
     message: LogMessage,

@@ -332,7 +332,7 @@ export class KvorumNode {
     });
 
     // Operations, and the work that carries out the plan.
-    const searches = new LeaderSearches({ environment, shards, replicas, applyWaiters });
+    const searches = new LeaderSearches({ environment, shards, replicas, applyWaiters, search });
     const transactions = (this.transactions = new Transactions({
       environment, identity, level, replicas, shards, slotMap, keyRelay, logs, migrationSources,
       logSpace, loadStats, leaderQueries, searches, applyWaiters,

@@ -23,8 +23,12 @@ export type StoredDocument = HashDocument | JsonDocument;
 
 /** The documents of a shard, at the instant of an index snapshot. */
 export interface DocumentSource {
-  /** The key must be in the snapshot. The document is valid until the next call. */
-  load(key: string): Steps<StoredDocument>;
+  /**
+   * The key must be in the snapshot. The document is valid until the next call.
+   *
+   * @param isReturned Whether the query keeps what it reads, which then counts as its memory.
+   */
+  load(key: string, isReturned?: boolean): Steps<StoredDocument>;
 }
 
 /** A query or definition that is invalid or beyond a limit. The message is the error reply. */

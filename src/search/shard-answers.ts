@@ -5,6 +5,7 @@ import { limitText } from "../base/limits/limit.ts";
 import { limits } from "../base/limits/limits.ts";
 import { SearchError, type Steps } from "./documents.ts";
 import type { Facet, Hit, ShardHits, SortKey, TermCounts } from "./query.ts";
+import { HIT_BYTES, QueryMemory, VALUE_BYTES } from "./query-memory.ts";
 
 /** What `FT.INFO` needs from a shard. */
 export interface IndexStats {
@@ -53,12 +54,16 @@ export function decodeCounts(answer: Uint8Array): TermCounts {
 }
 
 /** @throws SearchError if the hits are larger than a reply may be. */
-export function* encodeHits(hits: ShardHits): Steps<Uint8Array> {
+export function* encodeHits(
+  hits: ShardHits,
+  memory: QueryMemory = new QueryMemory(),
+): Steps<Uint8Array> {
   const size = yield* writeHits(hits, new ByteWriter(null));
   if (size > limits.replyBytesMax) {
     const most = limitText(limits.replyBytesMax);
     throw new SearchError(`ERR the results exceed ${most}. Return fewer documents or fields`);
   }
+  memory.allocate(size);
   const bytes = Buffer.allocUnsafe(size);
   yield* writeHits(hits, new ByteWriter(bytes));
   return bytes;
@@ -113,7 +118,10 @@ function readSortKey(input: ByteReader): SortKey {
 }
 
 /** The values of the fields share the memory of `answer`. */
-export function* decodeHits(answer: Uint8Array): Steps<ShardHits> {
+export function* decodeHits(
+  answer: Uint8Array,
+  memory: QueryMemory = new QueryMemory(),
+): Steps<ShardHits> {
   const input = new ByteReader(bufferOf(answer));
   const total = input.f64();
   const hits: Hit[] = [];
@@ -125,9 +133,11 @@ export function* decodeHits(answer: Uint8Array): Steps<ShardHits> {
     const distances = input.list(input.u32(), (): [string, number] => [input.text(), input.f64()]);
     const fields: [string, Uint8Array][] = [];
     for (let fieldsLeft = input.u32(); fieldsLeft > 0; fieldsLeft--) {
+      memory.allocate(VALUE_BYTES);
       fields.push([input.text(), input.sized()]);
       if (++values % 1024 === 0) yield;
     }
+    memory.allocate(HIT_BYTES + key.length);
     hits.push({ key, score, sortKey, distances, fields });
     if (++values % 1024 === 0) yield;
   }
@@ -135,6 +145,7 @@ export function* decodeHits(answer: Uint8Array): Steps<ShardHits> {
   while (input.left > 0) {
     const list: Facet[] = [];
     for (let left = input.u32(); left > 0; left--) {
+      memory.allocate(VALUE_BYTES);
       list.push({ value: readSortKey(input), count: input.f64(), key: input.text() });
       if (++values % 1024 === 0) yield;
     }

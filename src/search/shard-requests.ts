@@ -8,6 +8,7 @@ import { listFailures } from "./evaluate/failures.ts";
 import { countTerms, runQuery } from "./evaluate/run-query.ts";
 import type { IndexSnapshot } from "./index/search-index.ts";
 import type { HitWindow, Ranked, TermCounts } from "./query.ts";
+import { QueryMemory } from "./query-memory.ts";
 import {
   countsOf,
   decodeJson,
@@ -72,6 +73,7 @@ export function* answerShardRequest(
   body: Uint8Array,
   snapshot: IndexSnapshot,
   source: DocumentSource,
+  memory: QueryMemory = new QueryMemory(),
 ): Steps<Uint8Array> {
   const request = decodeJson(body) as ShardRequest<PlainCounts>;
   if (request.kind === "stats") {
@@ -87,6 +89,7 @@ export function* answerShardRequest(
   const window = request.window && { ...request.window };
   if (window?.after !== undefined) window.after = rankOf(window.after);
   return yield* encodeHits(
-    yield* runQuery(snapshot, shardQuery, counts && countsOf(counts), source, window),
+    yield* runQuery(snapshot, shardQuery, counts && countsOf(counts), source, window, memory),
+    memory,
   );
 }

@@ -105,7 +105,7 @@ export interface KeyListener {
  */
 export interface ChangeObserver {
   /** A key is written or removed. Only the record's key and database may be read. */
-  keyChanged(ref: Ref): void;
+  keyChanged(ref: Ref, isRemoved?: boolean): void;
   /** Any keys of these slots have changed, in any database. */
   slotsChanged(slots: readonly number[]): void;
 }

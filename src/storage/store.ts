@@ -453,7 +453,7 @@ export class KeyspaceStore {
     if (!this.ownership.isAllWritable) this.#checkSlotWritable(db.id);
     if (this.signals.watchCount > 0) this.signals.signal(slot);
     this.#notifyRemoval(db, ref);
-    if (this.observer !== null) this.observer.keyChanged(ref);
+    if (this.observer !== null) this.observer.keyChanged(ref, !isReplaced);
     this.table.remove(db, slot);
     db.keys--;
     unlinkExpiry(this, db, ref);

@@ -30,10 +30,9 @@ export type SearchLimit =
   | "searchTermsMax"
   | "aggregatePipelineBytesMax"
   | "aggregateRowsMax"
-  | "aggregateBytesMax"
+  | "searchMemoryBytesMax"
   | "aggregateStringBytesMax"
   | "searchCursorsMax"
-  | "searchCursorBytesMax"
   | "searchCursorIdleMsMax"
   | "searchDepthMax";
 
@@ -185,11 +184,14 @@ export const searchLimits: Record<SearchLimit, Limit> = {
       "Documents that `FT.AGGREGATE` processes, its groups, and the values of one group.",
     whenExceeded: "The query fails.",
   },
-  aggregateBytesMax: {
-    value: 256 * MIB,
+  searchMemoryBytesMax: {
+    value: 1_024 * MIB,
     unit: "bytes",
-    description: "Estimated memory of the rows and values of one `FT.AGGREGATE`.",
-    whenExceeded: "The query fails.",
+    description:
+      "Estimated memory of all queries and cursors on a node. It is also limited to a quarter of " +
+      "the JavaScript heap, and to half of `maxmemory` or 64 MiB, whichever is more. " +
+      "Cursors may use half of it.",
+    whenExceeded: "The query fails, with `TRYAGAIN` if it would have fit alone.",
   },
   aggregateStringBytesMax: {
     value: 128 * KIB,
@@ -203,12 +205,6 @@ export const searchLimits: Record<SearchLimit, Limit> = {
     description: "Open `FT.AGGREGATE` cursors on a node.",
     whenExceeded: "A query that needs another cursor fails.",
   },
-  searchCursorBytesMax: {
-    value: 256 * MIB,
-    unit: "bytes",
-    description: "Estimated memory of the open cursors on a node.",
-    whenExceeded: "A query that needs another cursor fails.",
-  },
   searchCursorIdleMsMax: {
     value: 300_000,
     unit: "ms",
@@ -218,7 +214,8 @@ export const searchLimits: Record<SearchLimit, Limit> = {
   searchMsMax: {
     value: 10_000,
     unit: "ms",
-    description: "Time that a search may take, including waits for leaders, locks and the index.",
+    description:
+      "Time for a whole search or aggregation, including waits for leaders, locks and the index.",
     whenExceeded: "The query fails, with `TRYAGAIN` if it has mostly waited.",
   },
   searchReplyBytesMax: {
@@ -230,7 +227,7 @@ export const searchLimits: Record<SearchLimit, Limit> = {
   searchesRunningMax: {
     value: 8,
     unit: "number",
-    description: "Searches that a node evaluates at a time, counted once for each shard.",
+    description: "Short searches that a node evaluates at a time, and long ones, counted by shard.",
     whenExceeded: "The next one waits.",
     simulatedRange: [1, 8],
     isInternal: true,

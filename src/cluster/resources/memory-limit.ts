@@ -71,8 +71,6 @@ export interface IndexMemory {
   bytes: number;
   /** The part that eviction can free. Only compaction frees the rest. */
   liveBytes: number;
-  /** Estimates the part of `liveBytes` for keys that have changed or been removed since. */
-  dirtyBytes: () => number;
 }
 
 interface MemoryLimitDeps {
@@ -94,7 +92,7 @@ export class MemoryLimit {
    * set.
    */
   readonly access: AccessClocks;
-  readonly indexes: IndexMemory = { bytes: 0, liveBytes: 0, dirtyBytes: () => 0 };
+  readonly indexes: IndexMemory = { bytes: 0, liveBytes: 0 };
   readonly #deps: MemoryLimitDeps;
   readonly #replica: Replica;
   readonly #clock: Clock;
@@ -198,9 +196,7 @@ export class MemoryLimit {
     if (!this.#hasCandidates(stats)) return;
     // Advance the access clocks here too, because ticks are late under load.
     if (this.#accessKind !== null) this.#tickAccess(stats);
-    // The keys that were just evicted still have rows, for which no others must be evicted.
-    const { indexes } = this;
-    const indexBytes = indexes.liveBytes === 0 ? 0 : indexes.liveBytes - indexes.dirtyBytes();
+    const indexBytes = this.indexes.liveBytes;
     const ownBytes = dataBytes(stats) + indexBytes;
     const bytes = ownBytes + this.#otherBytes;
     this.#noteUsage(Math.max(bytes / limitBytes, ownBytes / shardLimitBytes));

@@ -92,13 +92,6 @@ export class Indexer {
     return this.#dirty.size;
   }
 
-  /** Estimates the memory of the dirty keys' rows. */
-  get dirtyBytes(): number {
-    const { size } = this.#dirty;
-    if (size === 0 || this.isScanning) return 0;
-    return this.index.liveBytes * Math.min(1, size / Math.max(1, this.index.rowCount));
-  }
-
   /** Whether documents may be missing because of corruption. */
   get isUnreadable(): boolean {
     return this.#unreadableKeys.size + this.#unreadableSlots.size > 0;
@@ -115,7 +108,7 @@ export class Indexer {
   // ---- changes
 
   /** Marks a key as dirty if it has one of the prefixes. Returns whether that adds work. */
-  keyChanged(ref: Ref): boolean {
+  keyChanged(ref: Ref, isRemoved: boolean): boolean {
     if (!this.#hasPrefix(ref)) return false;
     const { store } = this.#reader;
     const { arena } = store;
@@ -124,6 +117,8 @@ export class Indexer {
       if (this.#isAheadOfScan(slot)) return false;
     }
     const key = keyStringOf(store, ref);
+    // Eviction must see at once what it has freed, however far indexing is behind.
+    if (isRemoved) this.index.remove(key);
     this.#dirty.add(key);
     if (key === this.#copiedKey) this.#copiedKey = null;
     if (this.#dirty.size > limits.searchDirtyKeysMax) {

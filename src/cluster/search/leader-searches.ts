@@ -12,10 +12,10 @@ import type { ApplyWaiters } from "../apply-waiters.ts";
 import type { LocalShards } from "../local-shards.ts";
 import type { NodeEnvironment } from "../node-environment.ts";
 import type { Shard } from "../shard.ts";
+import type { NodeSearch } from "./node-search.ts";
 import { packShardReply, readShardRequest, RETRY } from "./search-format.ts";
 import type { ShardReply, ShardRequest } from "./search-format.ts";
 import { ShardSearch } from "./shard-search.ts";
-import { TimeSlices } from "./time-slices.ts";
 
 const TOO_MANY: ShardReply = {
   status: "failed",
@@ -27,24 +27,29 @@ interface LeaderSearchesDeps {
   readonly shards: LocalShards;
   readonly replicas: ReplicaSet;
   readonly applyWaiters: ApplyWaiters;
+  readonly search: NodeSearch;
+}
+
+/** The queries that may hold a snapshot and documents, and those that wait to become one. */
+class Places {
+  readonly running = new Set<ShardSearch>();
+  readonly queued = new Set<ShardSearch>();
+  /** The queued queries that hold back transactions, and therefore go first. */
+  readonly urgent = new Set<ShardSearch>();
 }
 
 export class LeaderSearches {
   readonly deps: LeaderSearchesDeps;
-  readonly slices: TimeSlices;
   isClosed = false;
-  /** The queries that may hold a snapshot and documents, and those that wait to become one. */
-  readonly #running = new Set<ShardSearch>();
-  readonly #queued = new Set<ShardSearch>();
-  /** The queued queries that hold back transactions, and therefore go first. */
-  readonly #urgent = new Set<ShardSearch>();
+  /** Long queries have their own places, so that they keep no others waiting. */
+  readonly #short = new Places();
+  readonly #long = new Places();
   #openCount = 0;
   /** Recent definitions by their JSON, so that repeated queries use the same object. */
   readonly #definitions = new Map<string, IndexDefinition>();
 
   constructor(deps: LeaderSearchesDeps) {
     this.deps = deps;
-    this.slices = new TimeSlices(deps.environment);
   }
 
   /** Answers `searchCommand`. */
@@ -80,7 +85,7 @@ export class LeaderSearches {
         this.leave(search);
         resolve(reply);
       });
-      this.slices.run(search.turn);
+      this.deps.search.slices.run("new", search.turn);
     });
   }
 
@@ -94,25 +99,27 @@ export class LeaderSearches {
     // Views that always overlap would prevent a repair. Waiting is futile if there are other pins.
     const blocksRepair =
       shard.valueMaintenance?.awaitsPins === true &&
-      shard.replica.keyspace.store.pins.count <= this.#running.size;
-    const queue = search.holdsTxns ? this.#urgent : this.#queued;
-    const taken = this.#running.size + (search.holdsTxns ? 0 : this.#urgent.size);
+      shard.replica.keyspace.store.pins.count <= this.#short.running.size + this.#long.running.size;
+    const { running, queued, urgent } = search.isLong ? this.#long : this.#short;
+    const queue = search.holdsTxns ? urgent : queued;
+    const taken = running.size + (search.holdsTxns ? 0 : urgent.size);
     if (taken >= limits.searchesRunningMax || blocksRepair) {
       failpoints.reached?.("search.queued");
       queue.add(search);
       return false;
     }
     queue.delete(search);
-    this.#running.add(search);
+    running.add(search);
     return true;
   }
 
   /** Reports that a query has ended, or waits for something else. */
   leave(search: ShardSearch): void {
-    this.#queued.delete(search);
-    this.#urgent.delete(search);
-    if (!this.#running.delete(search)) return;
-    (this.#urgent.size > 0 ? this.#urgent : this.#queued).values().next().value?.wake();
+    const { running, queued, urgent } = search.isLong ? this.#long : this.#short;
+    queued.delete(search);
+    urgent.delete(search);
+    if (!running.delete(search)) return;
+    (urgent.size > 0 ? urgent : queued).values().next().value?.wake();
   }
 
   definitionOf(json: string): IndexDefinition {

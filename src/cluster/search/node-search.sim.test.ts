@@ -240,6 +240,25 @@ test("indexes count toward maxmemory, and eviction frees their rows", async () =
   expect(await checkedDocuments(cluster, node)).toBe(replica.keyspace.size(0));
 });
 
+test("eviction makes room for writes while indexing is behind", async () => {
+  const { cluster, node } = await single();
+  const { memory, replica } = node.system;
+  node.search.setDefinitions([DEFINITION]);
+  await write(cluster, 4000, "many different words that the index has to store");
+  await current(cluster, node.system);
+  const maxMemoryBytes = memory.dataBytes;
+  const maxMemoryPolicy = "allkeys-random";
+  node.shardSet.configureMemory({ ...memory.settings, maxMemoryBytes, maxMemoryPolicy });
+  const step = vi.spyOn(node.system.indexes, "step").mockReturnValue("blocked");
+  await write(cluster, 2000, "many different words that the index has to store", 4000);
+  await cluster.world.advance(1000);
+  // This is the measure by which writes are rejected.
+  expect(memory.dataBytes).toBeLessThanOrEqual(maxMemoryBytes);
+  expect(memory.dataBytes).toBeGreaterThan(0.85 * maxMemoryBytes);
+  step.mockRestore();
+  expect(await checkedDocuments(cluster, node)).toBe(replica.keyspace.size(0));
+});
+
 test("a query gets its turn although writers are faster than the indexer", async () => {
   changeLimits({ searchStepsMax: 8 });
   const { cluster, node } = await single();

@@ -1,19 +1,23 @@
-// The search indexes of a node: which ones its replicas keep, how much memory they take, and when
-// they get time on the event loop. See docs/internals/search.md.
+// The search indexes of a node: which ones its replicas keep, and the memory and time that they and
+// the queries get. See docs/internals/search.md.
+import { MIB } from "../../base/limits/limit.ts";
 import { limits } from "../../base/limits/limits.ts";
 import type { Clock, Scheduler, Timer } from "../../platform/clock.ts";
 import type { IndexDefinition } from "../../search/definition.ts";
+import type { MemoryBudget } from "../../search/query-memory.ts";
 import type { NodeEnvironment } from "../node-environment.ts";
 import type { IndexMemory, MemoryLimit } from "../resources/memory-limit.ts";
 import { type IndexedReplica, ShardIndexes } from "./shard-indexes.ts";
+import { TimeSlices } from "./time-slices.ts";
 
-/** The time for indexing in one iteration of the event loop, without and with waiting queries. */
-const STEP_MS = 2;
-const URGENT_STEP_MS = 5;
+/** Indexing gets this much more time per turn while queries wait for it. */
+const URGENT_MS = 2.5;
 /** The delay before a blocked replica gets another turn. */
 const BLOCKED_MS = 1;
 /** Above this use of `maxmemory`, in thousandths, a dropped index is freed at once. */
 const PRESSURE_PERMILLE_MAX = 900;
+/** Queries may use a quarter of the heap and half of `maxmemory`, unless that is less than this. */
+const BUDGET_BYTES_MIN = 64 * MIB;
 
 /** Returns the accounting for the node's `maxmemory`. */
 type NodeMemory = () => Pick<MemoryLimit, "cache" | "settings" | "pressurePermille">;
@@ -22,6 +26,8 @@ export class NodeSearch {
   readonly clock: Clock;
   readonly report: NodeEnvironment["report"];
   readonly onFatal: NodeEnvironment["onFatal"];
+  readonly slices: TimeSlices;
+  readonly budget: MemoryBudget;
   /** The definitions for which replicas keep an index, by ID. */
   readonly wanted: Map<string, IndexDefinition> = new Map();
   /** The memory of all indexes, and the part of it for rows that have not been replaced. */
@@ -39,13 +45,12 @@ export class NodeSearch {
   /** The wanted indexes that are not defined: dropped ones, and those that only a query named. */
   readonly #leaving = new Map<string, { readonly timer: Timer; readonly isDropped: boolean }>();
   readonly #shards = new Set<ShardIndexes>();
-  /** The replicas that have work, in the order of their turns. */
+  /** The replicas that wait for a turn. */
   readonly #queue = new Set<ShardIndexes>();
-  #isScheduled = false;
   readonly #blocked = new Set<ShardIndexes>();
 
   constructor(
-    environment: Pick<NodeEnvironment, "clock" | "scheduler" | "report" | "onFatal">,
+    environment: Pick<NodeEnvironment, "clock" | "scheduler" | "heapBytes" | "report" | "onFatal">,
     memory: NodeMemory,
   ) {
     this.clock = environment.clock;
@@ -53,6 +58,21 @@ export class NodeSearch {
     this.onFatal = environment.onFatal;
     this.#scheduler = environment.scheduler;
     this.#memory = memory;
+    this.slices = new TimeSlices(environment);
+    this.budget = {
+      usedBytes: 0,
+      get limitBytes() {
+        const share = Math.max(
+          BUDGET_BYTES_MIN,
+          (memory().settings.maxMemoryBytes || Infinity) / 2,
+        );
+        return Math.min(
+          limits.searchMemoryBytesMax,
+          (environment.heapBytes ?? Infinity) / 4,
+          share,
+        );
+      },
+    };
   }
 
   /** The number of local indexes that are being built. */
@@ -183,28 +203,15 @@ export class NodeSearch {
 
   /** Gives a replica's indexes a turn soon. */
   schedule(shard: ShardIndexes): void {
+    if (this.#queue.has(shard)) return;
     this.#queue.add(shard);
-    if (this.#isScheduled) return;
-    this.#isScheduled = true;
-    this.#scheduler.soon(() => this.#step());
-  }
-
-  /** All replicas share one time budget, so that their number does not lengthen an iteration. */
-  #step(): void {
-    this.#isScheduled = false;
-    const shards = [...this.#queue];
-    const stepMs = shards.some(({ hasWaiters }) => hasWaiters) ? URGENT_STEP_MS : STEP_MS;
-    const untilMs = this.clock.monotonicMs() + stepMs;
-    for (const shard of shards) {
-      if (!this.#queue.delete(shard)) continue;
-      const result = shard.step(untilMs);
-      if (result === "more") this.#queue.add(shard);
+    this.slices.runLater("indexing", (untilMs) => {
+      if (!this.#queue.delete(shard)) return;
+      const result = shard.step(untilMs + (shard.hasWaiters ? URGENT_MS : 0));
+      if (result === "more") this.schedule(shard);
       else if (result === "blocked") this.#retryLater(shard);
-      if (this.clock.monotonicMs() >= untilMs) break;
-    }
-    this.freeDroppedIfShort();
-    const [next] = this.#queue;
-    if (next !== undefined) this.schedule(next);
+      this.freeDroppedIfShort();
+    });
   }
 
   #retryLater(shard: ShardIndexes): void {

@@ -12,6 +12,7 @@ import type {
   StoredDocument,
 } from "../../search/documents.ts";
 import { SearchError } from "../../search/documents.ts";
+import { type QueryMemory, VALUE_BYTES } from "../../search/query-memory.ts";
 import { storedDocument } from "../../search/stored-documents.ts";
 import { isPaged } from "../../storage/collections/tree-roots.ts";
 import { RecordType, type Ref } from "../../storage/keyspace.ts";
@@ -39,6 +40,7 @@ export class PinnedDocuments implements DocumentSource {
   readonly #epoch: number;
   readonly #definition: IndexDefinition;
   readonly #nowMs: number;
+  readonly #memory: QueryMemory;
   readonly #waitFor: (arrival: Promise<unknown>) => Steps<void>;
   #view: PinnedDatabase | null = null;
   #bytesLeft = limits.searchReplyBytesMax;
@@ -46,12 +48,14 @@ export class PinnedDocuments implements DocumentSource {
   #key: Buffer = Buffer.alloc(0);
   #keyView: DataView = viewOf(this.#key);
   #ref: Ref = 0;
+  #isReturned = false;
 
   /** @param nowMs The time by which keys and fields have expired. */
   constructor(
     shard: Shard,
     definition: IndexDefinition,
     nowMs: number,
+    memory: QueryMemory,
     waitFor: (arrival: Promise<unknown>) => Steps<void>,
   ) {
     this.#shard = shard;
@@ -60,6 +64,7 @@ export class PinnedDocuments implements DocumentSource {
     this.#epoch = this.#keyspace.ownership.epoch;
     this.#definition = definition;
     this.#nowMs = nowMs;
+    this.#memory = memory;
     this.#waitFor = waitFor;
   }
 
@@ -81,7 +86,8 @@ export class PinnedDocuments implements DocumentSource {
     this.#view?.release();
   }
 
-  *load(key: string): Steps<StoredDocument> {
+  *load(key: string, isReturned = false): Steps<StoredDocument> {
+    this.#isReturned = isReturned;
     this.#key = Buffer.from(key, "latin1");
     this.#keyView = viewOf(this.#key);
     this.#ref = 0;
@@ -162,10 +168,10 @@ export class PinnedDocuments implements DocumentSource {
     return entries;
   }
 
-  /** Vectors are exempt, because a query reads many of them that it does not keep. */
+  /** Unless they are returned, vectors are exempt, because a query reads many and keeps none. */
   #charge(value: Uint8Array, path: string): Uint8Array {
     const { fields } = this.#definition;
-    if (!fields.some((field) => field.type === "VECTOR" && field.path === path))
+    if (this.#isReturned || !fields.some((field) => field.type === "VECTOR" && field.path === path))
       this.#spend(value.length);
     return value;
   }
@@ -173,5 +179,6 @@ export class PinnedDocuments implements DocumentSource {
   #spend(bytes: number): void {
     this.#bytesLeft -= bytes;
     if (this.#bytesLeft < 0) throw new SearchError(TOO_LARGE);
+    if (this.#isReturned) this.#memory.allocate(VALUE_BYTES + bytes);
   }
 }

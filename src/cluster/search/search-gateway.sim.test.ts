@@ -9,6 +9,7 @@ import { CommandId } from "../../commands/ids.ts";
 import { holdArguments, holdTxnsCommand } from "../../commands/internal/leader-requests.ts";
 import { isFinalizeStep } from "../../commands/internal/proposal-checks.ts";
 import type { IndexDefinition } from "../../search/definition.ts";
+import type { Steps } from "../../search/documents.ts";
 import { decodeHits } from "../../search/shard-answers.ts";
 import { encodeShardRequest } from "../../search/shard-requests.ts";
 import { parseDefinition } from "../../search/syntax/definition-syntax.ts";
@@ -20,7 +21,7 @@ import { SplitCluster } from "../testing/split-cluster.ts";
 import { AtomicReads } from "../transactions/atomic-reads.ts";
 import { numberOf } from "../transactions/log-port.ts";
 import { ShardLogs } from "../transactions/shard-logs.ts";
-import type { QueryOptions } from "./search-gateway.ts";
+import type { QueryOptions } from "./gateway-query.ts";
 
 const HASHES = parseDefinition("ON HASH PREFIX 1 k SCHEMA n NUMERIC".split(" "));
 const JSONS = parseDefinition("ON JSON PREFIX 1 k SCHEMA $.n AS n NUMERIC".split(" "));
@@ -44,12 +45,14 @@ async function start(
   options: Partial<QueryOptions> = {},
   definition: IndexDefinition = HASHES,
 ): Promise<string[] | string> {
-  const all = { needsQuorum: false, isGone: () => false, ...options };
+  const query = node.router.search.open({ needsQuorum: false, isGone: () => false, ...options });
   try {
-    const answers = await node.router.search.queryShards(definition, ALL, all);
+    const answers = await node.router.search.queryShards(definition, ALL, query);
     return answers.flatMap(linesOf).toSorted();
   } catch (error) {
     return (error as Error).message;
+  } finally {
+    query.memory.free();
   }
 }
 
@@ -473,12 +476,75 @@ test("queries beyond a limit wait or fail", async () => {
     ...Array.from({ length: 5 }, () => expected),
     "TRYAGAIN too many search queries are in progress",
   ]);
-  expect(pinsMax).toBe(2);
+  // Two are long, and one is still short.
+  expect(pinsMax).toBe(3);
   slowDown(cluster, { searchMsMax: 10 });
   expect(await search(cluster, 1)).toBe("ERR the query took longer than the limit of 10 ms");
   slowDown(cluster, { searchReplyBytesMax: 600 });
   expect(await search(cluster, 1)).toMatch(/^ERR the search result is too large/);
   expect(pinsOf(cluster, 1)).toBe(0);
+});
+
+test("long queries keep neither a lookup nor a short query waiting", async () => {
+  const cluster = await unsharded(1);
+  const node = cluster.nodeOf(1);
+  for (const suffix of "abcdefgh")
+    await forKeys(cluster, (key) => ["hset", key + suffix, "n", "1"]);
+  await cluster.run(1, "json.set", "kjson", "$", '{"n":1}');
+  const short = (): Promise<string[] | string> => start(node, {}, JSONS);
+  const [expected] = await cluster.world.settle(Promise.all([start(node), short()]));
+  slowDown(cluster, { searchesRunningMax: 1 });
+  let ended = 0;
+  const startLong = () => Array.from({ length: 3 }, () => start(node).finally(() => ended++));
+  const long = startLong();
+  expect(await cluster.world.settle(short())).toHaveLength(1);
+  expect(ended).toBe(0);
+  slowDown(cluster, { searchesRunningMax: 1, searchSliceStepsMax: 4 });
+  long.push(...startLong());
+  // All places are taken, and the simulated world does not advance here.
+  expect(await short()).toHaveLength(1);
+  expect(await cluster.world.settle(Promise.all(long))).toEqual(long.map(() => expected));
+  expect([pinsOf(cluster, 1), node.search.budget.usedBytes]).toEqual([0, 0]);
+});
+
+test("requests and computations share one deadline", async () => {
+  const cluster = await unsharded(1);
+  await fill(cluster);
+  await search(cluster, 1);
+  slowDown(cluster, { searchMsMax: 200 });
+  const gateway = cluster.nodeOf(1).router.search;
+  const query = gateway.open({ needsQuorum: false, isGone: () => false });
+  const sinceMs = cluster.world.nowMs;
+  await cluster.world.settle(gateway.queryShards(HASHES, ALL, query));
+  expect(cluster.world.nowMs - sinceMs).toBeGreaterThan(30);
+  function* endless(): Steps<void> {
+    for (;;) yield;
+  }
+  await expect(cluster.world.settle(query.run(endless()))).rejects.toThrow(/timed out/);
+  expect(cluster.world.nowMs - sinceMs).toBeLessThan(210);
+});
+
+test("queries share the node's memory, which also covers returned vectors", async () => {
+  const cluster = await unsharded(1);
+  const node = cluster.nodeOf(1);
+  const vector = "v VECTOR FLAT 6 TYPE FLOAT32 DIM 1000 DISTANCE_METRIC L2";
+  const definition = parseDefinition(`PREFIX 1 k SCHEMA n NUMERIC ${vector}`.split(" "));
+  await forKeys(cluster, (key) => ["hset", key, "n", "1", "v", "v".repeat(4000)]);
+  const words = ["*", "RETURN", "1", "v", "LIMIT", "0", "1000"];
+  const body = encodeShardRequest({ kind: "hits", command: "search", words, counts: null });
+  const open = () => node.router.search.open({ needsQuorum: false, isGone: () => false });
+  const ask = (query = open()) =>
+    cluster.world.settle(node.router.search.queryShards(definition, body, query));
+  // The vectors take 160 KB, and the shard also needs that much to encode them.
+  changeLimits({ searchMemoryBytesMax: 300_000 });
+  await expect(ask()).rejects.toThrow(/^ERR the query needs more than/);
+  changeLimits({ searchMemoryBytesMax: 400_000 });
+  const first = open();
+  await ask(first);
+  await expect(ask()).rejects.toThrow(/^TRYAGAIN other queries/);
+  first.memory.free();
+  expect(node.search.budget.usedBytes).toBe(0);
+  expect(await ask()).toHaveLength(1);
 });
 
 test("a query starts again if a snapshot replaces the state that it reads", async () => {

@@ -14,6 +14,7 @@ import { type SlotMap, slotOwnersOf } from "../routing/slot-map.ts";
 import type { AtomicReads, ShardAnswers } from "../transactions/atomic-reads.ts";
 import { bulkOf, type LogPort } from "../transactions/log-port.ts";
 import type { MigrationPauses } from "../transactions/migration-pauses.ts";
+import { GatewayQuery, type QueryOptions, timeoutError } from "./gateway-query.ts";
 import type { LeaderSearches } from "./leader-searches.ts";
 import { coversEachSlotOnce, readShardReply, RETRY, searchArguments } from "./search-format.ts";
 import {
@@ -42,17 +43,10 @@ interface SearchGatewayDeps {
   readonly atomicReads: AtomicReads;
 }
 
-/** How a client wants its query to run. */
-export interface QueryOptions {
-  /** Whether a quorum must confirm each leader, whatever its lease. */
-  readonly needsQuorum: boolean;
-  isGone(): boolean;
-}
-
-/** One query, over all its attempts. */
-interface OpenQuery {
+/** One request to all shards, over all its attempts. */
+interface Round {
+  readonly query: GatewayQuery;
   readonly request: Omit<ShardRequest, "timeLeftMs" | "hold">;
-  deadlineMs: number;
   /** Whether the answers are no longer wanted. */
   readonly isOver: () => boolean;
 }
@@ -76,6 +70,11 @@ export class SearchGateway {
     return this.#deps.slotMap.owners.length;
   }
 
+  /** Starts the time of a query. The caller must free its memory when it ends. */
+  open(options: QueryOptions): GatewayQuery {
+    return new GatewayQuery(this.leader.deps.search, options);
+  }
+
   /**
    * Returns one answer per shard, such that each slot is covered exactly once, and each
    * transaction is seen whole or not at all.
@@ -85,9 +84,9 @@ export class SearchGateway {
   async queryShards(
     definition: IndexDefinition,
     body: Uint8Array,
-    options: QueryOptions,
+    query: GatewayQuery,
   ): Promise<Uint8Array[]> {
-    return (await this.#run(definition, body, options, false)).map(({ answer }) => answer);
+    return (await this.#run(definition, body, query, false)).map(({ answer }) => answer);
   }
 
   /**
@@ -96,8 +95,8 @@ export class SearchGateway {
    * @throws SearchError if a shard has no leader.
    */
   async progress(definition: IndexDefinition): Promise<BuildProgress> {
-    const options = { needsQuorum: false, isGone: () => false };
-    const replies = await this.#run(definition, NO_BYTES, options, true);
+    const query = this.open({ needsQuorum: false, isGone: () => false });
+    const replies = await this.#run(definition, NO_BYTES, query, true);
     const all = replies.map(({ answer }) => readProgress(answer));
     return {
       fraction: all.reduce((sum, { fraction }) => sum + fraction, 0) / all.length,
@@ -112,48 +111,51 @@ export class SearchGateway {
   async #run(
     definition: IndexDefinition,
     body: Uint8Array,
-    options: QueryOptions,
+    query: GatewayQuery,
     wantsProgress: boolean,
   ): Promise<Answered[]> {
     const { slotMap, pauses } = this.#deps;
     const json = jsonOfDefinition.get(definition) ?? JSON.stringify(definition);
     jsonOfDefinition.set(definition, json);
     let hasEnded = false;
-    const query: OpenQuery = {
+    const { options } = query;
+    const round: Round = {
+      query,
       request: { definition: json, body, needsQuorum: options.needsQuorum, wantsProgress },
-      deadlineMs: this.#nowMs + limits.searchMsMax,
       isOver: () => hasEnded || this.leader.isClosed || options.isGone(),
     };
     try {
-      return await pauses.during(query, slotOwnersOf(slotMap), this.#coverSlots(query));
+      return await pauses.during(round, slotOwnersOf(slotMap), this.#coverSlots(round));
     } finally {
       // If one shard has failed, the others stop too.
       hasEnded = true;
     }
   }
 
-  async #coverSlots(query: OpenQuery): Promise<Answered[]> {
+  async #coverSlots(round: Round): Promise<Answered[]> {
     const { slotMap, atomicReads } = this.#deps;
-    const isGone = (): boolean => query.isOver() || this.#nowMs > query.deadlineMs;
-    const isChecked = !query.request.wantsProgress;
-    for (let attempt = 0; ; attempt++) {
+    const isGone = (): boolean => round.isOver() || this.#nowMs > round.query.deadlineMs;
+    const isChecked = !round.request.wantsProgress;
+    const { memory } = round.query;
+    for (let attempt = 0, { bytes } = memory; ; attempt++) {
       const shards = slotMap.owners;
-      const ask = (hold?: number): Promise<Answers> => this.#askAll(shards, query, hold);
+      const ask = (hold?: number): Promise<Answers> => this.#askAll(shards, round, hold);
       const result = await (isChecked && shards.length > 1 && atomicReads.isSupported
         ? atomicReads.attempt(attempt, { shards, isGone, ask })
         : ask());
       if ("value" in result && result.value !== null) return result.value;
+      memory.free(memory.bytes - bytes);
       // Otherwise, a query that needs most of its time could never be repeated.
       if (attempt === 0 && "error" in result && result.error === null)
-        query.deadlineMs = this.#nowMs + limits.searchMsMax;
-      await this.#beforeRetry(query, attempt, "a cross-shard transaction or slot migration");
+        round.query.deadlineMs = this.#nowMs + limits.searchMsMax;
+      await this.#beforeRetry(round, attempt, "a cross-shard transaction or slot migration");
     }
   }
 
-  async #askAll(shards: readonly number[], query: OpenQuery, hold?: number): Promise<Answers> {
-    const replies = await Promise.all(shards.map((id) => this.#ask(id, query, hold)));
+  async #askAll(shards: readonly number[], round: Round, hold?: number): Promise<Answers> {
+    const replies = await Promise.all(shards.map((id) => this.#ask(id, round, hold)));
     const answered = replies.filter((reply) => reply !== null);
-    const isUnchecked = query.request.wantsProgress || injectedBugs.searchSlotsNotChecked;
+    const isUnchecked = round.request.wantsProgress || injectedBugs.searchSlotsNotChecked;
     if (isUnchecked && answered.length > 0) return { value: answered, counts: null };
     if (coversEachSlotOnce(answered.map(({ slots }) => slots))) {
       const counts = replies.map((it) => (it?.count === undefined ? null : readKeyCount(it.count)));
@@ -165,24 +167,29 @@ export class SearchGateway {
   }
 
   /** Asks a shard until it answers. Returns null if the slots have changed meanwhile. */
-  async #ask(id: number, query: OpenQuery, hold?: number): Promise<Answered | null> {
+  async #ask(id: number, round: Round, hold?: number): Promise<Answered | null> {
     const { shards, slotMap } = this.#deps;
     const { version } = slotMap;
     for (let attempt = 0; slotMap.version === version; attempt++) {
-      const request = { ...query.request, hold, timeLeftMs: query.deadlineMs - this.#nowMs };
+      const request = { ...round.request, hold, timeLeftMs: round.query.deadlineMs - this.#nowMs };
       const reply = await (shards.get(id)?.replica.serving === true
-        ? this.leader.serve(id, request, query.isOver)
-        : this.#forward(id, request, query));
-      if (reply.status === "answered") return reply;
+        ? this.leader.serve(id, request, round.isOver)
+        : this.#forward(id, request, round));
+      if (reply.status === "answered") {
+        // A late answer must not count, because nothing would free it.
+        if (!round.isOver() && !request.wantsProgress)
+          round.query.memory.allocate(reply.answer.length);
+        return reply;
+      }
       if (reply.status === "failed") throw new SearchError(reply.error);
       failpoints.reached?.("search.retried");
-      await this.#beforeRetry(query, attempt, `the leader of shard ${id}`);
+      await this.#beforeRetry(round, attempt, `the leader of shard ${id}`);
     }
     return null;
   }
 
-  async #forward(id: number, request: ShardRequest, query: OpenQuery): Promise<ShardReply> {
-    const isGone = (): boolean => query.isOver() || this.#nowMs > query.deadlineMs + GRACE_MS;
+  async #forward(id: number, request: ShardRequest, round: Round): Promise<ShardReply> {
+    const isGone = (): boolean => round.isOver() || this.#nowMs > round.query.deadlineMs + GRACE_MS;
     const reply = await this.#deps.logs.read(
       id,
       searchCommand,
@@ -195,11 +202,11 @@ export class SearchGateway {
     return bytes === null ? RETRY : readShardReply(bytes);
   }
 
-  async #beforeRetry(query: OpenQuery, attempt: number, awaited: string): Promise<void> {
+  async #beforeRetry(round: Round, attempt: number, awaited: string): Promise<void> {
     const pauseMs = Math.min(RETRY_MS_MIN * 2 ** attempt, RETRY_MS_MAX);
-    if (query.isOver()) throw new SearchError("TRYAGAIN the query was canceled");
-    if (this.#nowMs + pauseMs >= query.deadlineMs)
-      throw new SearchError(`TRYAGAIN the query timed out after waiting for ${awaited}`);
+    if (round.isOver()) throw new SearchError("TRYAGAIN the query was canceled");
+    if (this.#nowMs + pauseMs >= round.query.deadlineMs)
+      throw new SearchError(timeoutError(0, awaited));
     await sleep(this.#deps.environment.scheduler, pauseMs);
   }
 }

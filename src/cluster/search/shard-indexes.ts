@@ -75,13 +75,14 @@ export class ShardIndexes implements ChangeObserver {
   #isPaused = false;
   /** Whether a query may be waiting although it is not in `#awaited`. */
   #mustWake = false;
+  /** Whether keys have lost their rows since the memory was measured. */
+  #hasShrunk = false;
   #isClosed = false;
 
   constructor(search: NodeSearch, replica: IndexedReplica, memory: IndexMemory) {
     this.#search = search;
     this.#replica = replica;
     this.#memory = memory;
-    memory.dirtyBytes = () => this.#indexers.reduce((sum, { dirtyBytes }) => sum + dirtyBytes, 0);
   }
 
   // ---- queries
@@ -180,11 +181,12 @@ export class ShardIndexes implements ChangeObserver {
 
   // ---- changes
 
-  keyChanged(ref: Ref): void {
+  keyChanged(ref: Ref, isRemoved = false): void {
     const { store, database } = this.#reader!;
     if (store.isTentative || store.arena.databaseOf(ref) !== database.id) return;
     let hasWork = false;
-    for (const indexer of this.#indexers) if (indexer.keyChanged(ref)) hasWork = true;
+    for (const indexer of this.#indexers) if (indexer.keyChanged(ref, isRemoved)) hasWork = true;
+    this.#hasShrunk ||= hasWork && isRemoved;
     if (hasWork) this.#search.schedule(this);
   }
 
@@ -195,6 +197,7 @@ export class ShardIndexes implements ChangeObserver {
 
   /** Called after the replica has applied entries or installed a snapshot, if it `isActive`. */
   afterApply(): void {
+    if (this.#hasShrunk) this.#measure();
     // Keys without an indexed prefix use up memory too, and cause no step.
     this.#search.freeDroppedIfShort();
     this.#follow();
@@ -394,6 +397,7 @@ export class ShardIndexes implements ChangeObserver {
       return;
     }
     const memory = this.#memory;
+    this.#hasShrunk = false;
     let [bytes, liveBytes] = [0, 0];
     for (const { index } of this.#indexers) {
       bytes += index.bytes;

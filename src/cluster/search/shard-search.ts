@@ -11,11 +11,13 @@ import type { IndexDefinition } from "../../search/definition.ts";
 import { SearchError, type Steps } from "../../search/documents.ts";
 import { describeFault, INTERNAL_ERROR } from "../../search/faults.ts";
 import type { SearchIndex } from "../../search/index/search-index.ts";
+import { QueryMemory } from "../../search/query-memory.ts";
 import { answerShardRequest } from "../../search/shard-requests.ts";
 import { CORRUPT_VALUE_ERROR, isValueCorruption } from "../../storage/disk/value-log.ts";
 import type { ShardKeyspace } from "../../storage/shard-keyspace.ts";
 import { isTxnLock } from "../../storage/ownership.ts";
 import type { Shard } from "../shard.ts";
+import { timeoutError } from "./gateway-query.ts";
 import type { LeaderSearches } from "./leader-searches.ts";
 import { DocumentsLost, PinnedDocuments, TOO_LARGE } from "./pinned-documents.ts";
 import { packProgress, rangesOf, RETRY } from "./search-format.ts";
@@ -23,6 +25,10 @@ import type { ShardReply, ShardRequest, SlotRanges } from "./search-format.ts";
 
 /** No event reports that a client has left or that the leader has changed, so waits also poll. */
 const POLL_MS = 50;
+/** A new query that finds no place may still run for this long, which suffices for a lookup. */
+const TRIAL_MS = 0.3;
+/** A query is long after this many pauses. */
+const SHORT_PAUSES_MAX = 32;
 
 /** The ranges of `Ownership.slots`, which is the same array until the slots change. */
 const knownRanges = new WeakMap<Uint16Array, SlotRanges>();
@@ -34,6 +40,7 @@ interface CurrentIndex {
 }
 
 export class ShardSearch {
+  isLong = false;
   readonly #host: LeaderSearches;
   readonly #shard: Shard;
   readonly #replica: Replica;
@@ -44,7 +51,11 @@ export class ShardSearch {
   readonly #isGone: () => boolean;
   readonly #onEnd: (reply: ShardReply) => void;
   readonly #deadlineMs: number;
-  readonly #steps: Steps<ShardReply> = this.#serve();
+  readonly #memory: QueryMemory;
+  #steps: Steps<ShardReply> = this.#serve();
+  #hasPlace = false;
+  /** The pauses of its evaluation. */
+  #pauses = 0;
   /** What the query is waiting for, as the end of a sentence. */
   #awaited: () => string = () => "other queries";
   /** Null until the query has its instant. */
@@ -69,6 +80,7 @@ export class ShardSearch {
     this.#request = request;
     this.#isGone = isGone;
     this.#onEnd = onEnd;
+    this.#memory = new QueryMemory(host.deps.search.budget);
     this.#deadlineMs = this.#nowMs + request.timeLeftMs;
   }
 
@@ -89,11 +101,32 @@ export class ShardSearch {
     } catch (error) {
       return this.#host.deps.environment.onFatal(error as Error);
     }
-    if (reply === null) return this.#documents?.beforePause();
-    this.#steps.return(reply);
-    this.#documents?.release();
+    if (reply === null) return this.#pause();
+    this.#stop();
     this.#onEnd(reply);
   };
+
+  /** Only a query with a place may hold documents while it pauses. Any other starts again. */
+  #pause(): void {
+    if (this.#documents === null) return;
+    // A hold ends at the query's instant, so it could not protect another one.
+    if (++this.#pauses === SHORT_PAUSES_MAX && !this.holdsTxns) {
+      this.#host.leave(this);
+      this.isLong = true;
+      this.#hasPlace = this.#host.admit(this, this.#shard);
+    }
+    if (this.#hasPlace) return this.#documents.beforePause();
+    this.#stop();
+    this.#steps = this.#serve();
+  }
+
+  #stop(): void {
+    this.#steps.return(RETRY);
+    this.#documents?.release();
+    this.#documents = null;
+    this.#evaluatedSinceMs = Infinity;
+    this.#memory.free();
+  }
 
   /** Like `#advance`, but throws only if an exception may have damaged more than the query. */
   #tryTurn(untilMs: number): ShardReply | null {
@@ -111,18 +144,17 @@ export class ShardSearch {
 
   /** Returns null if the query has paused. */
   #advance(untilMs: number): ShardReply | null {
-    const { slices, deps } = this.#host;
-    for (let left = limits.searchSliceStepsMax; left > 0; left--) {
-      const { done, value } = this.#steps.next();
-      if (done === true) return value;
-      if (value !== undefined) {
-        value.then(() => slices.run(this.turn)).catch(deps.environment.onFatal);
-        return null;
-      }
-      if (this.#nowMs >= untilMs) break;
-    }
-    failpoints.reached?.("search.paused");
-    slices.runLater(this.turn);
+    const { search, environment } = this.#host.deps;
+    const { slices } = search;
+    const { done, value } = slices.advance(this.#steps, () =>
+      this.#hasPlace ? untilMs : Math.min(untilMs, this.#evaluatedSinceMs + TRIAL_MS),
+    );
+    if (done === true) return value;
+    const lane = this.#documents === null && this.#pauses === 0 ? "new" : "paused";
+    if (value === undefined) {
+      failpoints.reached?.("search.paused");
+      slices.runLater(lane, this.turn);
+    } else value.then(() => slices.run(lane, this.turn)).catch(environment.onFatal);
     return null;
   }
 
@@ -143,10 +175,7 @@ export class ShardSearch {
     const nowMs = this.#nowMs;
     if (nowMs <= this.#deadlineMs) return null;
     failpoints.reached?.("search.timedOut");
-    // Repeating a query that used most of the time itself would not help.
-    if (nowMs - this.#evaluatedSinceMs > limits.searchMsMax / 2)
-      return failed(`ERR the query took longer than the limit of ${limits.searchMsMax} ms`);
-    return failed(`TRYAGAIN the query timed out after waiting for ${this.#awaited()}`);
+    return failed(timeoutError(nowMs - this.#evaluatedSinceMs, this.#awaited()));
   }
 
   *#serve(): Steps<ShardReply> {
@@ -166,14 +195,20 @@ export class ShardSearch {
     const { index, nowMs } = yield* this.#awaitIndex();
     const slots = knownRanges.get(keyspace.ownership.slots) ?? rangesOf(keyspace.ownership.slots);
     knownRanges.set(keyspace.ownership.slots, slots);
-    this.#documents = new PinnedDocuments(shard, definition, nowMs, (read) =>
+    this.#documents = new PinnedDocuments(shard, definition, nowMs, this.#memory, (read) =>
       this.#awaitDisk(read),
     );
     this.#evaluatedSinceMs = this.#nowMs;
     const { body, hold } = this.#request;
     const context = { keyspace, database: 0, heldTxns: this.#state.reading.heldTxns };
     const count = hold === undefined || ignoresLocks ? undefined : takeKeyCount(context, hold);
-    const answer = yield* answerShardRequest(definition, body, index.snapshot(), this.#documents);
+    const answer = yield* answerShardRequest(
+      definition,
+      body,
+      index.snapshot(),
+      this.#documents,
+      this.#memory,
+    );
     if (answer.length > limits.searchReplyBytesMax) return failed(TOO_LARGE);
     return { status: "answered", slots, answer, count };
   }
@@ -207,7 +242,9 @@ export class ShardSearch {
     const { indexes } = this.#shard;
     let isNotified = true;
     for (;;) {
-      while (!this.#host.admit(this, this.#shard)) yield this.#wait(() => "other queries");
+      const mayTry = this.#pauses === 0 && !this.holdsTxns;
+      while (!(this.#hasPlace = this.#host.admit(this, this.#shard)) && !mayTry)
+        yield this.#wait(() => "other queries");
       const nowMs = this.#readTime();
       const index = nowMs === null ? null : indexes.current(this.#definition, nowMs);
       if (index !== null && index !== "behind") {

@@ -3,6 +3,7 @@ import * as fc from "fast-check";
 import { afterEach, describe, expect, test } from "vitest";
 import { changeLimits, limits } from "../../base/limits/limits.ts";
 import { SearchError, type Steps } from "../documents.ts";
+import { QueryMemory } from "../query-memory.ts";
 import { parseDefinition } from "../syntax/definition-syntax.ts";
 import { parseAggregate } from "./aggregate-syntax.ts";
 import { runPipeline } from "./pipeline.ts";
@@ -26,6 +27,7 @@ function wordsOf(line: string): string[] {
 
 function stepsOf(words: string[], documents: Document[]): ReturnType<typeof runPipeline> {
   const request = parseAggregate(words, definition);
+  const memory = new QueryMemory({ usedBytes: 0, limitBytes: limits.searchMemoryBytesMax });
   const { count, load, loadsAll } = request.shardQuery;
   const hits = documents.slice(0, count).map((document, at) => ({
     key: `k${at}`,
@@ -39,7 +41,7 @@ function stepsOf(words: string[], documents: Document[]): ReturnType<typeof runP
         .map(({ name, path }) => [name, document[path]]),
     ].map(([name, value]) => [name!, Buffer.from(value!, "latin1")] as const),
   }));
-  return runPipeline(request, { total: documents.length, hits });
+  return runPipeline(request, { total: documents.length, hits }, memory);
 }
 
 function finish<Result>(steps: Steps<Result>): { result: Result; pauses: number } {
@@ -228,7 +230,7 @@ describe("errors", () => {
     expect(run("LIMIT 1 2")).toHaveLength(2);
     expect(run("GROUPBY 0 REDUCE COUNT 0 AS x")).toEqual(["x=4"]);
     expect(() => run("APPLY split('a,b,c,d') AS x GROUPBY 1 @x", [{}])).toThrow("3 groups");
-    changeLimits({ aggregateBytesMax: 1000 });
+    changeLimits({ searchMemoryBytesMax: 1000 });
     expect(() => run("LOAD *", [{ t: "x".repeat(1000) }])).toThrow("of memory");
   });
 

@@ -2,22 +2,24 @@
 import { limitText } from "../../base/limits/limit.ts";
 import { limits } from "../../base/limits/limits.ts";
 import { SearchError } from "../documents.ts";
+import { QueryMemory } from "../query-memory.ts";
 import { bytesOf, type Value } from "./values.ts";
 
 /** Work is measured in the estimated bytes of the values that are handled. */
 const STEP_WORK = 32 * 1024;
 
 export class Budget {
-  #bytes = 0;
+  readonly #memory: QueryMemory;
   #work = 0;
 
-  /** Counts memory that the aggregation allocates. It is never given back. */
+  constructor(memory: QueryMemory = new QueryMemory()) {
+    this.#memory = memory;
+  }
+
+  /** Counts memory that the aggregation allocates, until the query ends. */
   allocate(bytes: number): void {
     this.#work += bytes;
-    this.#bytes += bytes;
-    if (this.#bytes <= limits.aggregateBytesMax) return;
-    const limit = limitText(limits.aggregateBytesMax);
-    throw new SearchError(`ERR the aggregation needs more than ${limit} of memory`);
+    this.#memory.allocate(bytes);
   }
 
   /** Counts the work of reading a value. */

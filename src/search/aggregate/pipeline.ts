@@ -4,6 +4,7 @@ import { latin1 } from "../../base/bytes.ts";
 import { limits } from "../../base/limits/limits.ts";
 import { SearchError, type Steps } from "../documents.ts";
 import type { Hit, ShardHits } from "../query.ts";
+import type { QueryMemory } from "../query-memory.ts";
 import { Budget } from "./budget.ts";
 import { evaluateAll } from "./expression.ts";
 import { type AggregateRequest, SCORE, type Stage } from "./plan.ts";
@@ -94,12 +95,13 @@ function* runStage(stage: Stage, { total, rows }: Aggregated, budget: Budget): S
 export function* runPipeline(
   request: AggregateRequest,
   { total, hits }: ShardHits,
+  memory?: QueryMemory,
 ): Steps<Aggregated> {
   if (request.shardQuery.needsAll === true && total > request.shardQuery.count) {
     const most = limits.aggregateRowsMax;
     throw new SearchError(`ERR the aggregation would process more than ${most} documents`);
   }
-  const budget = new Budget();
+  const budget = new Budget(memory);
   let result: Aggregated = { total, rows: yield* rowsOf(request, hits, budget) };
   if (request.countNames !== null && total > 0) {
     result = { total: 1, rows: [new Map(request.countNames.map((name) => [name, total]))] };

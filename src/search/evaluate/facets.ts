@@ -9,6 +9,7 @@ import { SPELLING, UNLISTED } from "../index/segment.ts";
 import { ascending, merged, type Meter, sorted } from "../index/stepwise.ts";
 import { OccurrenceReader } from "../index/term-table.ts";
 import type { Facet, ShardHits, ShardQuery } from "../query.ts";
+import { type QueryMemory, VALUE_BYTES } from "../query-memory.ts";
 import type { SegmentFilter } from "./segment-filter.ts";
 import type { SegmentTerms } from "./segment-terms.ts";
 
@@ -52,9 +53,11 @@ export function* countFacets(
   filters: readonly SegmentFilter[],
   { query, facets }: ShardQuery,
   documents: DocumentSource,
+  memory: QueryMemory,
 ): Steps<ShardHits> {
   const { fields, areWhole } = facets!;
   const lists = fields.map((): Facet[] => []);
+  const heldBytes = fields.map(() => 0);
   let total = 0;
   for (const filter of filters) {
     const { terms } = filter;
@@ -68,6 +71,13 @@ export function* countFacets(
         : yield* (isNumeric ? countNumbers : countTags)(terms, field, rows);
       const ordered = yield* sorted(found, byValue, Infinity, terms.meter);
       lists[at] = yield* sumFacets([lists[at]!, ordered], terms.meter);
+      memory.free(heldBytes[at]);
+      heldBytes[at] = 0;
+      for (const { value } of lists[at]) {
+        heldBytes[at] += VALUE_BYTES + (typeof value === "string" ? value.length : 0);
+        if (terms.meter.spend(2)) yield;
+      }
+      memory.allocate(heldBytes[at]);
     }
   }
   return { total, hits: [], facets: lists };

@@ -7,6 +7,7 @@ import type { IndexSnapshot } from "../index/search-index.ts";
 import { merged, Meter, sorted } from "../index/stepwise.ts";
 import type { Hit, HitWindow, Query, Ranked, ShardHits, ShardQuery } from "../query.ts";
 import type { SortKey, TermCounts } from "../query.ts";
+import { HIT_BYTES, QueryMemory } from "../query-memory.ts";
 import { nearest as nearestVectors, type ScanPart } from "../vectors/vector-scan.ts";
 import { countFacets } from "./facets.ts";
 import { loadFields } from "./load-fields.ts";
@@ -25,6 +26,11 @@ interface Candidate extends Ranked {
   readonly row: number;
   /** The distance from the probe of `nearest`. */
   readonly distance: number | null;
+}
+
+/** Estimates the memory of a candidate. */
+function bytesOf({ key, sortKey }: Ranked): number {
+  return HIT_BYTES / 2 + key.length + (typeof sortKey === "string" ? sortKey.length : 0);
 }
 
 /** Whether the result depends on the term counts of all shards. */
@@ -62,6 +68,7 @@ export function* runQuery(
   counts: TermCounts | null,
   documents: DocumentSource,
   window: HitWindow = { count: shardQuery.count },
+  memory: QueryMemory = new QueryMemory(),
 ): Steps<ShardHits> {
   const { after, count, skip, stride = 1 } = window;
   const { filter, nearest } = shardQuery.query;
@@ -70,9 +77,10 @@ export function* runQuery(
   const allCounts =
     counts ??
     (needsTermCounts(shardQuery) ? yield* countInSegments(snapshot, segments, filter) : NO_COUNTS);
-  const run = new QueryRun(snapshot, { ...shardQuery, count }, allCounts, documents, meter);
+  const run = new QueryRun(snapshot, { ...shardQuery, count }, allCounts, documents, meter, memory);
   const filters = segments.map((terms) => new SegmentFilter(terms, documents));
-  if (shardQuery.facets !== undefined) return yield* countFacets(filters, shardQuery, documents);
+  if (shardQuery.facets !== undefined)
+    return yield* countFacets(filters, shardQuery, documents, memory);
   let candidates =
     nearest === null
       ? yield* run.findFirst(filters, after)
@@ -85,6 +93,7 @@ export function* runQuery(
   const hits: Hit[] = [];
   for (let at = skip ?? 0; at < candidates.length; at += stride) {
     const candidate = candidates[at]!;
+    memory.allocate(HIT_BYTES);
     hits.push(yield* run.load(candidate, loaded?.has(candidate.key) ?? true));
   }
   return { total: run.total, hits, skipped: after && run.skipped };
@@ -98,6 +107,7 @@ class QueryRun {
   readonly #counts: TermCounts;
   readonly #documents: DocumentSource;
   readonly #meter: Meter;
+  readonly #memory: QueryMemory;
   /** Whether sort keys are only in the documents. */
   readonly #sortsByDocument: boolean;
   /** The first hits so far, and candidates that may displace some of them. */
@@ -110,12 +120,14 @@ class QueryRun {
     counts: TermCounts,
     documents: DocumentSource,
     meter: Meter,
+    memory: QueryMemory,
   ) {
     this.#snapshot = snapshot;
     this.#request = request;
     this.#counts = counts;
     this.#documents = documents;
     this.#meter = meter;
+    this.#memory = memory;
     const { order } = request;
     const field = order.by === "field" ? snapshot.definition.fields[order.field]! : null;
     this.#sortsByDocument =
@@ -167,6 +179,7 @@ class QueryRun {
       count === 0 || (isByDistance && !order.isDescending) ? count : probe.k,
     );
     if (k === 0) return [];
+    this.#memory.allocate(k * HIT_BYTES);
     const field = this.#snapshot.definition.fields[probe.field] as VectorField;
     const neighbors = yield* nearestVectors(field, probe.vector, k, parts, this.#documents);
     const chosen = new Map<number, RowSet>();
@@ -185,6 +198,7 @@ class QueryRun {
         : this.#sortKeyOf(filter, row, isByDistance ? distance : null);
       const score = this.#scoreOf(scores.get(part)!, row);
       candidates.push({ key, score, sortKey, filter, row, distance });
+      this.#memory.allocate(bytesOf(candidates.at(-1)!));
       if (this.#meter.spend(60)) yield;
     }
     return candidates;
@@ -201,7 +215,7 @@ class QueryRun {
     const isLoaded = hasFields && (request.loadsAll || request.load.length > 0);
     if (this.#meter.spend(isLoaded ? 300 : 30)) yield;
     const fields = isLoaded
-      ? yield* loadFields(request, yield* this.#documents.load(key), this.#meter)
+      ? yield* loadFields(request, yield* this.#documents.load(key, true), this.#meter)
       : [];
     return { key, score, sortKey, distances, fields };
   }
@@ -244,7 +258,9 @@ class QueryRun {
     const last = this.#best[this.#request.count - 1];
     if (last !== undefined && this.#follows(last, filter, row, score, sortKey)) return false;
     const key = filter.terms.view.segment.keyOf(row);
-    this.#pending.push({ key, score, sortKey, filter, row, distance: null });
+    const candidate = { key, score, sortKey, filter, row, distance: null };
+    this.#memory.allocate(bytesOf(candidate));
+    this.#pending.push(candidate);
     return true;
   }
 
@@ -262,5 +278,12 @@ class QueryRun {
     const fresh = yield* sorted<Candidate>(this.#pending, compare, count, this.#meter);
     this.#best = yield* merged<Candidate>([this.#best, fresh], compare, count, this.#meter);
     this.#pending = [];
+    // So far, the query holds nothing but candidates.
+    let keptBytes = 0;
+    for (const candidate of this.#best) {
+      keptBytes += bytesOf(candidate);
+      if (this.#meter.spend(2)) yield;
+    }
+    this.#memory.free(this.#memory.bytes - keptBytes);
   }
 }

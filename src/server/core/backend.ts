@@ -114,7 +114,7 @@ export interface Backend {
   /** Signals changes in the slots that blocked clients are waiting on. */
   readonly signals: KeySignals;
   /** Queries the search indexes of all shards. */
-  readonly search: Pick<SearchGateway, "queryShards" | "shardCount" | "progress">;
+  readonly search: Pick<SearchGateway, "open" | "queryShards" | "shardCount" | "progress">;
   /**
    * Submits an operation that cannot be answered immediately: a write, a read that follows writes
    * of its own session, or a read without a lease. The arguments are copied. `target` receives

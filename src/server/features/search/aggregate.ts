@@ -17,6 +17,7 @@ import {
   encodeReply,
   fetchHits,
   findIndex,
+  queryOf,
   READS_INDEX,
   runSteps,
   searchCommand,
@@ -112,7 +113,7 @@ async function aggregate(session: Session, args: Args): Promise<LateReply> {
   const words = queryWordsOf(session, args);
   const request = parseAggregate(words, index.definition);
   const hits = await fetchHits(session, index, "aggregate", words, request.shardQuery);
-  const result = await runSteps(session, runPipeline(request, hits));
+  const result = await runSteps(session, runPipeline(request, hits, queryOf(session).memory));
   const { rows } = result;
   // In RESP2, Redis writes the count as soon as it has the first row.
   const total =
@@ -134,7 +135,8 @@ async function aggregate(session: Session, args: Args): Promise<LateReply> {
     bytes,
     position: 0,
   };
-  return readPage(session, fitsPage ? 0 : session.server.get(Cursors).open(cursor), cursor, total);
+  const id = fitsPage ? 0 : session.server.get(Cursors).open(cursor, queryOf(session).memory);
+  return readPage(session, id, cursor, total);
 }
 
 function findCursor(session: Session, args: Args, missing: string): [id: number, cursor: Cursor] {

@@ -5,6 +5,7 @@ import { limits } from "../../../base/limits/limits.ts";
 import type { Timer } from "../../../platform/clock.ts";
 import type { Row } from "../../../search/aggregate/values.ts";
 import { SearchError } from "../../../search/documents.ts";
+import { QueryMemory } from "../../../search/query-memory.ts";
 import type { FeaturePart } from "../../core/feature.ts";
 import type { RespServer } from "../../core/resp-server.ts";
 import type { SessionUser } from "../../core/users.ts";
@@ -24,27 +25,38 @@ export interface Cursor {
 
 export class Cursors implements FeaturePart {
   readonly #server: RespServer;
-  readonly #open = new Map<number, { readonly cursor: Cursor; timer: Timer }>();
+  readonly #open = new Map<
+    number,
+    { readonly cursor: Cursor; readonly memory: QueryMemory; timer: Timer }
+  >();
   #bytes = 0;
 
   constructor(server: RespServer) {
     this.#server = server;
   }
 
-  /** Returns the new ID. It is random, so that it is unknown on other nodes and after a restart. */
-  open(cursor: Cursor): number {
+  /**
+   * Returns the new ID. It is random, so that it is unknown on other nodes and after a restart.
+   *
+   * @param query The memory of the query, of which only the cursor's rows remain in use.
+   */
+  open(cursor: Cursor, query: QueryMemory): number {
     if (this.#open.size >= limits.searchCursorsMax) {
       throw new SearchError(`ERR this node already has ${limits.searchCursorsMax} open cursors`);
     }
-    if (this.#bytes + cursor.bytes > limits.searchCursorBytesMax) {
-      const most = limitText(limits.searchCursorBytesMax);
+    const { budget } = query;
+    if (this.#bytes + cursor.bytes > budget.limitBytes / 2) {
+      const most = limitText(Math.floor(budget.limitBytes / 2));
       throw new SearchError(`ERR the cursors of this node would need more than ${most} of memory`);
     }
+    const memory = new QueryMemory(budget);
+    query.free();
+    memory.allocate(cursor.bytes);
     const { random } = this.#server;
     let id = 0;
     while (id === 0 || this.#open.has(id))
       id = (random.uint32() >>> 12) * 2 ** 32 + random.uint32();
-    this.#open.set(id, { cursor, timer: this.#expireLater(id, cursor) });
+    this.#open.set(id, { cursor, memory, timer: this.#expireLater(id, cursor) });
     this.#bytes += cursor.bytes;
     return id;
   }
@@ -66,6 +78,7 @@ export class Cursors implements FeaturePart {
     const entry = this.#open.get(id);
     if (entry === undefined) return;
     entry.timer.cancel();
+    entry.memory.free();
     this.#bytes -= entry.cursor.bytes;
     this.#open.delete(id);
   }

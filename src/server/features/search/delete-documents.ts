@@ -10,7 +10,7 @@ import { parseSearch } from "../../../search/syntax/search-syntax.ts";
 import type { Session } from "../../core/session.ts";
 import { LocalClient, OWNER } from "../../local-client.ts";
 import type { NamedIndex } from "./catalog.ts";
-import { fetchHits } from "./run-query.ts";
+import { endQuery, fetchHits } from "./run-query.ts";
 
 const BATCH_KEYS = 500;
 
@@ -37,6 +37,7 @@ export async function deleteDocuments(
   try {
     for (let isLast = false; !isLast;) {
       const { total, hits } = await fetchHits(session, index, "search", words, shardQuery);
+      endQuery(session);
       isLast = hits.length === total;
       for (let at = 0; at < hits.length; at += BATCH_KEYS) {
         const keys = hits.slice(at, at + BATCH_KEYS).map(({ key }) => Buffer.from(key, "latin1"));

@@ -3,7 +3,7 @@ import { DbError } from "../../../base/errors.ts";
 import { InvariantError } from "../../../base/invariant.ts";
 import { limitText } from "../../../base/limits/limit.ts";
 import { limits } from "../../../base/limits/limits.ts";
-import { yieldToLoop } from "../../../platform/clock.ts";
+import type { GatewayQuery } from "../../../cluster/search/gateway-query.ts";
 import type { Args } from "../../../resp/args.ts";
 import type { ReplyWriter } from "../../../resp/reply-writer.ts";
 import { RespWriter } from "../../../resp/writer.ts";
@@ -14,6 +14,7 @@ import { fetchPage, fromOffset } from "../../../search/evaluate/pages.ts";
 import { needsTermCounts, sumTermCounts } from "../../../search/evaluate/run-query.ts";
 import { describeFault, INTERNAL_ERROR } from "../../../search/faults.ts";
 import type { HitWindow, ShardHits, ShardQuery, TermCounts } from "../../../search/query.ts";
+import type { QueryMemory } from "../../../search/query-memory.ts";
 import { decodeCounts, decodeHits } from "../../../search/shard-answers.ts";
 import {
   encodeShardRequest,
@@ -29,10 +30,27 @@ import { IndexCatalog, type NamedIndex } from "./catalog.ts";
 
 /** Redis OM compares the whole text. */
 export const UNKNOWN_INDEX = "Unknown index name";
-/** How long the gateway computes before other clients run. */
-const SLICE_MS = 2;
 /** The size from which the written part of a reply is set aside as a chunk. */
 const CHUNK_BYTES = 256 * 1024;
+
+/** Search commands are barriers, so a session has at most one query. */
+const queries = new WeakMap<Session, GatewayQuery>();
+
+/** Returns the query of the session's search command. The first call starts its time. */
+export function queryOf(session: Session): GatewayQuery {
+  let query = queries.get(session);
+  if (query === undefined) {
+    const options = { needsQuorum: logsReads(session), isGone: () => session.isGone() };
+    queries.set(session, (query = session.server.backend.search.open(options)));
+  }
+  return query;
+}
+
+/** Frees the memory of the session's query. Its command may then start another. */
+export function endQuery(session: Session): void {
+  queries.get(session)?.memory.free();
+  queries.delete(session);
+}
 
 /**
  * The row fields of a command that reads an index. As a barrier, it sees the earlier writes of its
@@ -71,6 +89,7 @@ export function searchCommand(
         server.report("error", "internal error in search", { error: describeFault(error) });
         throw new DbError("REFUSED", INTERNAL_ERROR);
       } finally {
+        endQuery(session);
         session.recordTime(entry, (server.clock.monotonicMs() - startMs) * 1000, args);
       }
     });
@@ -134,10 +153,8 @@ export function askShards(
   { definition }: NamedIndex,
   request: ShardRequest,
 ): Promise<Uint8Array[]> {
-  return session.server.backend.search.queryShards(definition, encodeShardRequest(request), {
-    needsQuorum: logsReads(session),
-    isGone: () => session.isGone(),
-  });
+  const { search } = session.server.backend;
+  return search.queryShards(definition, encodeShardRequest(request), queryOf(session));
 }
 
 /**
@@ -161,7 +178,11 @@ export async function fetchHits(
   const merge = (answers: Uint8Array[], window?: HitWindow): Promise<ShardHits> =>
     runSteps(
       session,
-      mergeAnswers(window ? { ...shardQuery, count: window.count } : shardQuery, answers),
+      mergeAnswers(
+        window ? { ...shardQuery, count: window.count } : shardQuery,
+        answers,
+        queryOf(session).memory,
+      ),
     );
   const hasWindows = level.supports("searchWindows");
   if (backend.search.shardCount === 1) {
@@ -187,23 +208,19 @@ function* sumAnswers(answers: readonly Uint8Array[]): Steps<TermCounts> {
   return yield* sumTermCounts(all);
 }
 
-function* mergeAnswers(shardQuery: ShardQuery, answers: readonly Uint8Array[]): Steps<ShardHits> {
+function* mergeAnswers(
+  shardQuery: ShardQuery,
+  answers: readonly Uint8Array[],
+  memory: QueryMemory,
+): Steps<ShardHits> {
   const all: ShardHits[] = [];
-  for (const answer of answers) all.push(yield* decodeHits(answer));
+  for (const answer of answers) all.push(yield* decodeHits(answer, memory));
   return yield* mergeHits(shardQuery, all);
 }
 
 /** Runs a computation on the gateway, and lets other clients run between its slices. */
-export async function runSteps<Result>(session: Session, steps: Steps<Result>): Promise<Result> {
-  const { clock, scheduler } = session.server;
-  for (let endMs = clock.monotonicMs() + SLICE_MS; ;) {
-    const step = steps.next();
-    if (step.done === true) return step.value;
-    if (step.value === undefined && clock.monotonicMs() < endMs) continue;
-    await (step.value ?? yieldToLoop(scheduler));
-    if (session.isGone()) throw new SearchError("ERR the client has closed its connection");
-    endMs = clock.monotonicMs() + SLICE_MS;
-  }
+export function runSteps<Result>(session: Session, steps: Steps<Result>): Promise<Result> {
+  return queryOf(session).run(steps);
 }
 
 /** Encodes a reply that may be large. `write` should yield after each row. */
