@@ -12,8 +12,8 @@ const NEIGHBOR_ROUNDS_MAX = 4;
 type Ask = (window?: HitWindow) => Promise<ShardHits>;
 
 /** Returns the hits from `offset` on. */
-export function fromOffset({ total, hits }: ShardHits, offset = 0): ShardHits {
-  return { total, hits: offset === 0 ? hits : hits.slice(offset) };
+export function fromOffset(found: ShardHits, offset = 0): ShardHits {
+  return offset === 0 ? found : { total: found.total, hits: found.hits.slice(offset) };
 }
 
 /** Returns the hits of a query from its `offset` on. */
