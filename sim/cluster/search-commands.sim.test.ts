@@ -133,6 +133,19 @@ describe("replies", () => {
     expect(indexes.map((index) => fieldOf(index, "options"))).toEqual([[], ["SKIPINVALID"]]);
   });
 
+  test("an index keeps its language, and a reply has highlights", async () => {
+    const { send, last } = await start();
+    await send(
+      "FT.CREATE texts ON JSON PREFIX 1 t: LANGUAGE German PLAINTEXT SCHEMA $.t AS t TEXT",
+      'JSON.SET t:1 $ {"t":["Zwei\\nH\\u0061usern","Maus"]}',
+    );
+    const marked = await last("FT.SEARCH texts haus RETURN 1 t HIGHLIGHT");
+    expect(marked).toEqual(["1", "t:1", ["t", '["Zwei\\n<b>Hausern</b>","Maus"]']]);
+    const listed = ((await last("KV.INDEXES")) as PlainValue[]).at(-1);
+    expect(fieldOf(listed, "language")).toBe("german");
+    expect(fieldOf(listed, "options")).toEqual(["PLAINTEXT"]);
+  });
+
   test("the indexes appear in lists, INFO, the metrics and the slow log", async () => {
     const { site, send, last } = await start();
     await send("CONFIG SET slowlog-log-slower-than 0", KEYS);

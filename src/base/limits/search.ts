@@ -28,6 +28,7 @@ export type SearchLimit =
   | "searchSliceStepsMax"
   | "searchQueryBytesMax"
   | "searchTermsMax"
+  | "searchMarkupBytesMax"
   | "aggregatePipelineBytesMax"
   | "aggregateRowsMax"
   | "searchMemoryBytesMax"
@@ -163,6 +164,12 @@ export const searchLimits: Record<SearchLimit, Limit> = {
     description:
       "Size of a search query, including each use of a parameter. A command may be twice as large.",
     whenExceeded: "The query is rejected.",
+  },
+  searchMarkupBytesMax: {
+    value: 16 * MIB,
+    unit: "bytes",
+    description: "Tags and separators that `HIGHLIGHT` and `SUMMARIZE` add to one search result.",
+    whenExceeded: "The query fails.",
   },
   searchTermsMax: {
     value: 2_048,

@@ -4,6 +4,7 @@ import type { Field, IndexDefinition } from "../definition.ts";
 import { SearchError } from "../documents.ts";
 import type { LoadedField, Order, Query, QueryNode, ShardQuery } from "../query.ts";
 import { type Bound, geoNode, rangeNode } from "./field-conditions.ts";
+import { type Markup, readHighlight, readSummarize, resolveMarkup } from "./markup-syntax.ts";
 import { defaultQueryOptions, fieldNamed, loadedField, readQueryOption } from "./query-options.ts";
 import { distanceAliases, parseQuery } from "./query-syntax.ts";
 import {
@@ -22,18 +23,11 @@ export interface SearchRequest {
   readonly withSortKeys: boolean;
   /** The names of `RETURN` in their order, each of a loaded field or a distance. */
   readonly returned: readonly string[] | null;
+  readonly markup: Markup | null;
 }
 
 const DEFAULT_LIMIT = 10;
-const UNSUPPORTED = new Set([
-  "SUMMARIZE",
-  "HIGHLIGHT",
-  "EXPLAINSCORE",
-  "EXPANDER",
-  "PAYLOAD",
-  "WITHPAYLOADS",
-  "FORMAT",
-]);
+const UNSUPPORTED = new Set(["EXPLAINSCORE", "EXPANDER", "PAYLOAD", "WITHPAYLOADS", "FORMAT"]);
 /** `WITHCOUNT` and `WITHOUTCOUNT` have no effect, because the count is always exact. */
 const FLAGS = [
   "NOCONTENT",
@@ -53,6 +47,8 @@ class SearchOptions {
   fields: number[] | null = null;
   returned: string[] | null = null;
   sort: { name: string; isDescending: boolean } | null = null;
+  tags: Markup["tags"] = null;
+  summary: Markup["summary"] = null;
   slop = -1;
   offset = 0;
   limit = DEFAULT_LIMIT;
@@ -95,7 +91,8 @@ export function parseSearch(words: readonly string[], definition: IndexDefinitio
   };
   const withSortKeys = flags.has("WITHSORTKEYS");
   const returned = returns?.names ?? null;
-  return { shardQuery, hasContent, withScores, withSortKeys, returned };
+  const markup = resolveMarkup(options, shardQuery, definition);
+  return { shardQuery, hasContent, withScores, withSortKeys, returned, markup };
 }
 
 function readOption(reader: WordReader, options: SearchOptions, definition: IndexDefinition): void {
@@ -104,6 +101,8 @@ function readOption(reader: WordReader, options: SearchOptions, definition: Inde
   const flag = FLAGS.find((each) => each === option);
   if (flag !== undefined) options.flags.add(flag);
   else if (option === "RETURN") options.returned = reader.list(option);
+  else if (option === "HIGHLIGHT") options.tags = readHighlight(reader);
+  else if (option === "SUMMARIZE") options.summary = readSummarize(reader);
   else if (option === "SLOP") options.slop = reader.integer(option, -1);
   else if (option === "INKEYS") options.filters.push({ kind: "keys", keys: reader.list(option) });
   else if (option === "INFIELDS") {

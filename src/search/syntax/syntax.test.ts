@@ -263,7 +263,7 @@ describe("FT.SEARCH", () => {
   });
 
   test.each([
-    ["HIGHLIGHT", "HIGHLIGHT is not supported"],
+    ["EXPLAINSCORE", "EXPLAINSCORE is not supported"],
     ["SCORER HAMMING", "SCORER HAMMING is not supported"],
     ["NOCONTENT what", "Unknown argument `what` at position 2"],
     ["SORTBY z", "Property `z` not loaded nor in schema"],

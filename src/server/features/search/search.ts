@@ -1,11 +1,13 @@
 // FT.SEARCH and its replies in both protocols.
 import { viewOf } from "../../../base/bytes.ts";
+import { UPGRADE_REQUIRED } from "../../../base/features.ts";
 import { formatScore } from "../../../commands/sorted-sets/scores.ts";
 import type { Args } from "../../../resp/args.ts";
 import type { ReplyWriter } from "../../../resp/reply-writer.ts";
-import type { Steps } from "../../../search/documents.ts";
+import { SearchError, type Steps } from "../../../search/documents.ts";
 import type { Hit, ShardHits, SortKey } from "../../../search/query.ts";
 import { parseSearch, type SearchRequest } from "../../../search/syntax/search-syntax.ts";
+import { Highlighter } from "../../../search/text/highlights.ts";
 import { family, writeBytes } from "../../commands/family.ts";
 import type { SessionCommand } from "../../core/command-entry.ts";
 import type { LateReply } from "../../core/deferred-replies.ts";
@@ -23,11 +25,20 @@ const FIELDS_PER_STEP = 256;
 async function search(session: Session, args: Args): Promise<LateReply> {
   const [index, words] = [findIndex(session, args), queryWordsOf(session, args)];
   const request = parseSearch(words, index.definition);
+  if (request.markup !== null && !session.server.level.supports("textOptions"))
+    throw new SearchError(UPGRADE_REQUIRED);
+  const marker =
+    request.markup && new Highlighter(index.definition, request.shardQuery, request.markup);
   const found = await fetchHits(session, index, "search", words, request.shardQuery);
-  return encodeReply(session, (reply) => writeResults(request, found, reply));
+  return encodeReply(session, (reply) => writeResults(request, found, marker, reply));
 }
 
-function* writeResults(request: SearchRequest, found: ShardHits, reply: ReplyWriter): Steps<void> {
+function* writeResults(
+  request: SearchRequest,
+  found: ShardHits,
+  marker: Highlighter | null,
+  reply: ReplyWriter,
+): Steps<void> {
   const { hasContent, withScores, withSortKeys } = request;
   const { hits } = found;
   const parts = 1 + Number(withScores) + Number(withSortKeys) + Number(hasContent);
@@ -60,7 +71,8 @@ function* writeResults(request: SearchRequest, found: ShardHits, reply: ReplyWri
     }
     if (hasContent) {
       label("extra_attributes");
-      yield* writeFields(fieldsOf(request, hit), reply);
+      const fields = fieldsOf(request, hit);
+      yield* writeFields(marker === null ? fields : yield* marker.apply(fields), reply);
     }
     emptyList("values");
     yield;
@@ -109,6 +121,7 @@ export const searchCommands: readonly SessionCommand[] = family("search", [
       "index query [NOCONTENT] [VERBATIM] [WITHSCORES] [WITHSORTKEYS] " +
       "[INKEYS count:integer name [name ...]] [INFIELDS count:integer field [field ...]] " +
       "[RETURN count:integer field [field ...]] [SLOP slop:integer] [INORDER] [SCORER scorer] " +
+      "[SUMMARIZE [option [option ...]]] [HIGHLIGHT [option [option ...]]] " +
       "[SORTBY field [order=ASC|DESC]] [LIMIT offset:integer count:integer] " +
       "[PARAMS count:integer name value [name value ...]] [DIALECT dialect:integer]",
     complexity: "O(N) where N is the number of documents in the index",
