@@ -82,13 +82,17 @@ function* spotsOf(terms: SegmentTerms, nodes: readonly WordNode[], within: RowSe
     for (const { terms: members, fields } of yield* terms.groupsOf(node)) {
       for (const term of members) {
         const spots: number[] = [];
-        yield* terms.scan(term, (count) => {
-          for (let at = 0; at < count; at++) {
-            const field = places[at]! & ((1 << fieldBits) - 1);
-            if (!hasRow(within, rows[at]!) || fields?.[field] === 0) continue;
-            spots.push(rows[at]! * ROW_SPAN + field * FIELD_SPAN + (places[at]! >>> fieldBits));
-          }
-        });
+        yield* terms.scan(
+          term,
+          (count) => {
+            for (let at = 0; at < count; at++) {
+              const field = places[at]! & ((1 << fieldBits) - 1);
+              if (!hasRow(within, rows[at]!) || fields?.[field] === 0) continue;
+              spots.push(rows[at]! * ROW_SPAN + field * FIELD_SPAN + (places[at]! >>> fieldBits));
+            }
+          },
+          within,
+        );
         if (spots.length > 0) lists.push(spots);
       }
     }

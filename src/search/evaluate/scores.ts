@@ -42,7 +42,7 @@ export class SegmentScores {
   readonly #scorer: Scorer;
   readonly #counts: TermCounts;
   readonly #matches: RowSet;
-  /** The number of matches before each 32 rows. The arrays below have one item per match. */
+  /** The number of matches before each 32 rows that have one. The arrays below have one item per match. */
   readonly #ranks: Int32Array;
   readonly #scores: Float64Array;
   readonly #frequencies: Float64Array;
@@ -58,6 +58,7 @@ export class SegmentScores {
     this.#ranks = new Int32Array(matches.length);
     let total = 0;
     for (let at = 0; at < matches.length; at++) {
+      if (matches[at] === 0) continue;
       this.#ranks[at] = total;
       total += countBits(matches[at]!);
     }
@@ -148,18 +149,17 @@ export class SegmentScores {
     const weights = this.#fieldWeights;
     const { fields } = group;
     let touchedCount = 0;
-    for (const term of group.terms) {
-      yield* terms.scan(term, (count) => {
-        for (let at = 0; at < count; at++) {
-          if (!hasRow(within, rows[at]!)) continue;
-          const field = places[at]! & fieldMask;
-          if (!(weights[field]! > 0) || (fields !== null && fields[field] === 0)) continue;
-          const rank = this.#rankOf(rows[at]!);
-          if (frequencies[rank] === 0) touched[touchedCount++] = rows[at]!;
-          frequencies[rank]! += weights[field]!;
-        }
-      });
-    }
+    const add = (count: number): void => {
+      for (let at = 0; at < count; at++) {
+        if (!hasRow(within, rows[at]!)) continue;
+        const field = places[at]! & fieldMask;
+        if (!(weights[field]! > 0) || (fields !== null && fields[field] === 0)) continue;
+        const rank = this.#rankOf(rows[at]!);
+        if (frequencies[rank] === 0) touched[touchedCount++] = rows[at]!;
+        frequencies[rank]! += weights[field]!;
+      }
+    };
+    for (const term of group.terms) yield* terms.scan(term, add, within);
     if (touchedCount > 0) this.#addFrequencies(touchedCount, weight * this.#rarityOf(group), sums);
     if (terms.meter.spend(3 * touchedCount)) yield;
   }

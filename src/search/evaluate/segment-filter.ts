@@ -4,8 +4,8 @@ import { distanceMeters, latitudeMeters } from "../../commands/geo/distance.ts";
 import type { VectorField } from "../definition.ts";
 import type { DocumentSource, Steps } from "../documents.ts";
 import { addAll, addRow, hasRow, nextRow, type RowSet, without } from "../index/row-sets.ts";
-import { HAS_VECTOR, MISSING } from "../index/segment.ts";
-import { CallStack } from "../index/stepwise.ts";
+import { BLOCK_VALUES, HAS_VECTOR, MISSING } from "../index/segment.ts";
+import { ascending, CallStack } from "../index/stepwise.ts";
 import { NO_TERM } from "../index/term-table.ts";
 import type { QueryNode } from "../query.ts";
 import { type ScanPart, within as vectorsWithin } from "../vectors/vector-scan.ts";
@@ -13,8 +13,6 @@ import { nearRows } from "./proximity.ts";
 import type { SegmentTerms } from "./segment-terms.ts";
 
 type NodeOf<Kind> = Extract<QueryNode, { kind: Kind }>;
-
-const SCANNED_PER_BATCH = 256;
 
 export class SegmentFilter {
   readonly terms: SegmentTerms;
@@ -44,8 +42,13 @@ export class SegmentFilter {
     if (node.kind === "or") {
       for (const child of node.children) addAll(found, yield* this.match(child, within));
     } else if (node.kind === "word" || node.kind === "fuzzy" || node.kind === "tags") {
-      for (const group of yield* this.terms.groupsOf(node)) {
-        yield* this.terms.collect(group, within, found);
+      const groups = yield* this.terms.groupsOf(node);
+      const last = groups.at(-1)!;
+      for (const group of groups) {
+        // A word is often among the inflections of its stem, which are the last group.
+        const isRepeated =
+          group !== last && group.fields === last.fields && last.terms.includes(group.terms[0]!);
+        if (!isRepeated) yield* this.terms.collect(group, within, found);
       }
     } else if (node.kind === "range" || node.kind === "geo") {
       yield* this.#scanNumbers(node, within, found);
@@ -68,13 +71,15 @@ export class SegmentFilter {
 
   *#matchAll({ children, proximity }: NodeOf<"and">, within: RowSet): Steps<RowSet> {
     let rows = within;
-    // A vector range costs the most per row, so it gets the rows that the other children leave.
+    // Each child gets the rows that rarer ones leave. A vector range costs the most per row.
+    const ordered: { child: QueryNode; size: number }[] = [];
     for (const child of children) {
-      if (child.kind !== "vectorRange") rows = yield* this.match(child, rows);
+      const size = child.kind === "vectorRange" ? Infinity : yield* this.terms.estimate(child);
+      if (size === 0) return new Uint32Array(within.length);
+      ordered.push({ child, size });
     }
-    for (const child of children) {
-      if (child.kind === "vectorRange") rows = yield* this.match(child, rows);
-    }
+    ordered.sort((left, right) => ascending(left.size, right.size));
+    for (const { child } of ordered) rows = yield* this.match(child, rows);
     if (proximity === undefined || nextRow(rows, 0) < 0) return rows;
     return yield* nearRows(this.terms, children, proximity, rows);
   }
@@ -89,23 +94,14 @@ export class SegmentFilter {
     const list = segment.numbers[node.field];
     if (list === undefined || !segment.definition.fields[node.field]!.isIndexed) return;
     const { items, length } = list;
-    const width = node.kind === "geo" ? 3 : 2;
-    const scanBatch = (start: number): void => {
-      const end = Math.min(length, start + width * SCANNED_PER_BATCH);
-      for (let at = start; at < end && items[at]! < rowsEnd; at += width) {
-        const row = items[at]! | 0;
-        if (!hasRow(within, row)) continue;
-        const value = items[at + 1]!;
-        if (
-          node.kind === "geo" ? isInCircle(node, value, items[at + 2]!) : isInRange(node, value)
-        ) {
-          addRow(found, row);
-        }
-      }
-    };
-    for (let start = 0; start < length; start += width * SCANNED_PER_BATCH) {
-      scanBatch(start);
-      if (this.terms.meter.spend(SCANNED_PER_BATCH * (node.kind === "geo" ? 15 : 1))) yield;
+    const bounds = segment.numberBounds[node.field]!;
+    const size = (node.kind === "geo" ? 3 : 2) * BLOCK_VALUES;
+    for (let start = 0, at = 0; start < length && items[start]! < rowsEnd; start += size, at += 2) {
+      const end = Math.min(length, start + size);
+      if (node.kind === "geo") addInCircle(node, items, start, end, within, found);
+      else if (bounds[at]! > node.max || bounds[at + 1]! < node.min) continue;
+      else addInRange(node, items, start, end, within, found);
+      if (this.terms.meter.spend(BLOCK_VALUES * (node.kind === "geo" ? 15 : 0.5))) yield;
     }
   }
 
@@ -145,17 +141,46 @@ export class SegmentFilter {
   }
 }
 
-function isInRange(
+/** The positions of a block's values that are within the bounds of a range. */
+const inBounds = new Int32Array(BLOCK_VALUES);
+
+function addInRange(
   { min, max, excludesMin, excludesMax }: NodeOf<"range">,
-  value: number,
-): boolean {
-  return (excludesMin ? value > min : value >= min) && (excludesMax ? value < max : value <= max);
+  items: Float64Array,
+  start: number,
+  end: number,
+  within: RowSet,
+  found: RowSet,
+): void {
+  let count = 0;
+  // This loop has no branch that the values could mispredict.
+  for (let at = start; at < end; at += 2) {
+    const value = items[at + 1]!;
+    inBounds[count] = at;
+    count += Number(value >= min) & Number(value <= max);
+  }
+  for (let next = 0; next < count; next++) {
+    const row = items[inBounds[next]!]! | 0;
+    const value = items[inBounds[next]! + 1]!;
+    if ((excludesMin && value === min) || (excludesMax && value === max)) continue;
+    if (row >>> 5 < within.length && hasRow(within, row)) addRow(found, row);
+  }
 }
 
-function isInCircle(circle: NodeOf<"geo">, longitude: number, latitude: number): boolean {
-  // The first test is much cheaper, and its margin covers rounding.
-  return (
-    latitudeMeters(circle.latitude, latitude) <= circle.meters + 1 &&
-    distanceMeters(circle.longitude, circle.latitude, longitude, latitude) <= circle.meters
-  );
+function addInCircle(
+  { longitude, latitude, meters }: NodeOf<"geo">,
+  items: Float64Array,
+  start: number,
+  end: number,
+  within: RowSet,
+  found: RowSet,
+): void {
+  for (let at = start; at < end; at += 3) {
+    const row = items[at]! | 0;
+    if (row >>> 5 >= within.length || !hasRow(within, row)) continue;
+    // The first test is much cheaper, and its margin covers rounding.
+    if (latitudeMeters(latitude, items[at + 2]!) > meters + 1) continue;
+    if (distanceMeters(longitude, latitude, items[at + 1]!, items[at + 2]!) <= meters)
+      addRow(found, row);
+  }
 }

@@ -4,7 +4,7 @@ import { equalBytes } from "../../base/bytes.ts";
 import type { Field } from "../definition.ts";
 import type { Steps } from "../documents.ts";
 import type { SegmentView } from "../index/live-rows.ts";
-import { addAll, addRow, countRows, hasRow, type RowSet } from "../index/row-sets.ts";
+import { addAll, addRow, countRows, hasRow, isSubset, type RowSet } from "../index/row-sets.ts";
 import { STEM, WORD } from "../index/segment.ts";
 import { type Meter, sorted } from "../index/stepwise.ts";
 import { NO_TERM, OccurrenceReader, type TermTable } from "../index/term-table.ts";
@@ -29,12 +29,30 @@ export interface TermGroup {
   readonly fields: Uint8Array | null;
 }
 
+/** The occurrences of a term in a few rows. */
+interface Kept {
+  readonly within: RowSet;
+  readonly rows: Int32Array;
+  readonly places: Int32Array;
+}
+
+/** A query keeps the occurrences of this many terms, if finding them took this many bytes. */
+const KEPT_TERMS_MAX = 32;
+const KEPT_BYTES_MIN = 1_024;
+/** How many counts a view remembers, and the longest name of one. */
+const KNOWN_COUNTS_MAX = 512;
+const KNOWN_NAME_BYTES_MAX = 64;
+
+/** The counts that needed a scan. They hold until the segment changes, which replaces its view. */
+const knownCounts = new WeakMap<SegmentView, Map<string, number>>();
+
 export class SegmentTerms {
   readonly view: SegmentView;
   readonly meter: Meter;
   readonly #table: TermTable;
   readonly #groups = new Map<TermNode, readonly TermGroup[]>();
   #cachedTerms = 0;
+  readonly #kept = new Map<number, Kept>();
 
   constructor(view: SegmentView, meter: Meter) {
     this.view = view;
@@ -58,20 +76,64 @@ export class SegmentTerms {
     return groups;
   }
 
-  /** Passes batches of occurrences to `visit`, in `OccurrenceReader`'s arrays. */
-  *scan(term: number, visit: (count: number) => void): Steps<void> {
-    const reader = new OccurrenceReader(this.#table, term, this.view.rowsEnd);
-    if (this.meter.spend(40)) yield;
-    for (let count = reader.read(); count > 0; count = reader.read()) {
-      visit(count);
-      if (this.meter.spend(2 * count)) yield;
+  /**
+   * Passes batches of live occurrences to `visit`, in `OccurrenceReader`'s arrays. They include
+   * those in `within`. If these are few, later scans of the same rows need not decode the term.
+   */
+  *scan(
+    term: number,
+    visit: (count: number) => void,
+    within: RowSet = this.view.rows,
+  ): Steps<void> {
+    const { rows, places } = OccurrenceReader;
+    const kept = this.#kept.get(term);
+    if (kept !== undefined && isSubset(within, kept.within)) {
+      rows.set(kept.rows);
+      places.set(kept.places);
+      visit(kept.rows.length);
+      if (this.meter.spend(within.length + kept.rows.length)) yield;
+      return;
     }
+    const reader = new OccurrenceReader(this.#table, term, within);
+    for (let isFirst = true; !reader.isDone; isFirst = false) {
+      const count = reader.read();
+      const isFew = isFirst && reader.isDone && reader.bytes > KEPT_BYTES_MIN + 4 * count;
+      if (isFew && this.#kept.size < KEPT_TERMS_MAX) {
+        this.#kept.set(term, {
+          within,
+          rows: rows.slice(0, count),
+          places: places.slice(0, count),
+        });
+      }
+      visit(count);
+      if (this.meter.spend(40 + (reader.bytes >> 2) + 2 * count)) yield;
+    }
+  }
+
+  /** Estimates how many rows match a node, without reading its occurrences or scanning the terms. */
+  *estimate(node: QueryNode): Steps<number> {
+    const isExact =
+      node.kind === "tags"
+        ? node.tags.every(({ match }) => match === "exact")
+        : node.kind === "word" && node.match === "exact";
+    if (!isExact) return this.view.rowsEnd;
+    let rows = 0;
+    for (const { terms } of yield* this.groupsOf(node as TermNode)) {
+      for (const term of terms) rows += this.#table.rowsOf(term);
+    }
+    return Math.min(rows, this.view.rowsEnd);
   }
 
   /** Adds the rows of `within` that have a term of the group to `found`. */
   *collect({ terms, fields }: Omit<TermGroup, "name">, within: RowSet, found: RowSet): Steps<void> {
     const { rows, places } = OccurrenceReader;
     const fieldMask = (1 << this.view.segment.fieldBits) - 1;
+    const add = (count: number): void => {
+      for (let at = 0; at < count; at++) {
+        if (fields !== null && fields[places[at]! & fieldMask] === 0) continue;
+        if (hasRow(within, rows[at]!)) addRow(found, rows[at]!);
+      }
+    };
     for (const term of terms) {
       // This is usual for the term that marks the rows with a vector.
       if (fields === null && this.#table.rowsOf(term) === this.view.segment.rowCount) {
@@ -79,34 +141,26 @@ export class SegmentTerms {
         if (this.meter.spend(found.length)) yield;
         return;
       }
-      yield* this.scan(term, (count) => {
-        for (let at = 0; at < count; at++) {
-          if (fields !== null && fields[places[at]! & fieldMask] === 0) continue;
-          if (hasRow(within, rows[at]!)) addRow(found, rows[at]!);
-        }
-      });
+      yield* this.scan(term, add, within);
     }
   }
 
   /** Counts the live rows that have one of the terms in any field. */
-  *countRows(terms: readonly number[]): Steps<number> {
+  *countRows({ name, terms }: TermGroup): Steps<number> {
     const { view } = this;
-    if (terms.length > 1) {
-      const found = new Uint32Array(view.rows.length);
-      yield* this.collect({ terms, fields: null }, view.rows, found);
-      if (this.meter.spend(found.length)) yield;
-      return countRows(found);
+    const isAllLive = view.documents === view.segment.rowCount;
+    if (terms.length === 1 && isAllLive) return this.#table.rowsOf(terms[0]!);
+    let known = knownCounts.get(view);
+    if (known?.has(name) === true) return known.get(name)!;
+    const found = new Uint32Array(view.rows.length);
+    yield* this.collect({ terms, fields: null }, view.rows, found);
+    if (this.meter.spend(found.length)) yield;
+    const count = countRows(found);
+    if (known === undefined || known.size >= KNOWN_COUNTS_MAX) {
+      knownCounts.set(view, (known = new Map()));
     }
-    if (view.documents === view.segment.rowCount) return this.#table.rowsOf(terms[0]!);
-    const { rows } = OccurrenceReader;
-    let total = 0;
-    let last = -1;
-    yield* this.scan(terms[0]!, (count) => {
-      for (let at = 0; at < count; last = rows[at++]!) {
-        if (rows[at] !== last && hasRow(view.rows, rows[at]!)) total++;
-      }
-    });
-    return total;
+    if (name.length <= KNOWN_NAME_BYTES_MAX) known.set(name, count);
+    return count;
   }
 
   *#tagGroups({ field, tags }: Extract<TermNode, { kind: "tags" }>): Steps<TermGroup[]> {
@@ -139,7 +193,8 @@ export class SegmentTerms {
     if (!node.isStemmed) return groups;
     // As in Redis, the word, its stem and the inflections of that stem each add to the score.
     const stem = stemOf(definition, text);
-    const stemmed = this.#flagsOf(node.fields, true);
+    const hasUnstemmed = definition.fields.some((each) => each.type === "TEXT" && !each.isStemmed);
+    const stemmed = hasUnstemmed ? this.#flagsOf(node.fields, true) : fields;
     if (stem !== text) groups.push(...this.#exactWord(stem, stemmed));
     const table = this.#table;
     const terms: number[] = [];

@@ -23,11 +23,12 @@ export function* countInSegments(
   for (const segment of segments) {
     const counted = new Set<string>();
     for (const node of nodes) {
-      for (const { name, terms: members } of yield* segment.groupsOf(node)) {
+      for (const group of yield* segment.groupsOf(node)) {
+        const { name } = group;
         if (segment.meter.spend(40)) yield;
         if (counted.has(name)) continue;
         counted.add(name);
-        const count = yield* segment.countRows(members);
+        const count = yield* segment.countRows(group);
         if (count === 0) continue;
         terms.set(name, (terms.get(name) ?? 0) + count);
       }

@@ -39,8 +39,15 @@ export function countBits(bits: number): number {
 /** Returns the size of a set. */
 export function countRows(set: RowSet): number {
   let count = 0;
-  for (let at = 0; at < set.length; at++) count += countBits(set[at]!);
+  for (let at = 0; at < set.length; at++) if (set[at] !== 0) count += countBits(set[at]!);
   return count;
+}
+
+/** Whether `other` has all rows of `set`. */
+export function isSubset(set: RowSet, other: RowSet): boolean {
+  if (set === other) return true;
+  for (let at = 0; at < set.length; at++) if ((set[at]! & ~other[at]!) !== 0) return false;
+  return true;
 }
 
 /** Adds the rows of `other` to `set`. */

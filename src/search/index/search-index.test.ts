@@ -271,6 +271,38 @@ test("a pattern matches any number of words, and does not favor rare ones", () =
   expect(fixture.search("@t:w*", "DIALECT 2", shards)).toEqual(whole);
 });
 
+describe("a large segment", () => {
+  const fixture = new Fixture("SCHEMA t TEXT n NUMERIC");
+  const ids = Array.from({ length: 2_500 }, (_, id) => id);
+  const textOf = (id: number): string => `cats cats ${id % 500 === 0 ? "owl" : "dog"}`;
+  for (const id of ids) finish(fixture.put(`${id}`, { t: textOf(id), n: `${id}` }));
+  finish(fixture.put("long", { t: `${"cats ".repeat(60_000)}owl`, n: "-inf" }));
+
+  test("finds the same scores in any order of words, and after a removal", () => {
+    const { total, hits } = fixture.search("cats owl");
+    expect([total, fixture.search('"cats owl"').total]).toEqual([6, 6]);
+    // A union is scored from all occurrences, and an intersection from those that it has kept.
+    const scores = new Map(fixture.search("cats|owl").hits.map(({ key, score }) => [key, score]));
+    for (const { key, score } of hits) expect(score).toBe(scores.get(key));
+    expect(fixture.search("(cats owl)|(cats dog)").total).toBe(2_501);
+    const before = fixture.search("c* owl").hits;
+    finish(fixture.put("new", { t: "cow" }));
+    expect(fixture.search("c* owl").hits).not.toEqual(before);
+    fixture.index.remove("new");
+    expect(fixture.search("c* owl").hits).toEqual(before);
+  });
+
+  test.each([
+    ["255 256", 2],
+    ["(255 (512", 256],
+    ["2499 +inf", 1],
+    ["-inf 0", 2],
+    ["(-inf (0", 0],
+  ])("finds the range [%s] across blocks", (range, total) => {
+    expect(fixture.search(`@n:[${range}]`).total).toBe(total);
+  });
+});
+
 test("the deepest queries fit on the stack", () => {
   const fixture = new Fixture("SCHEMA t TEXT g TAG", { a: { t: "x y", g: "a" }, b: { g: "b" } });
   const depth = limits.searchDepthMax - 1;

@@ -39,6 +39,8 @@ const VALUE_GAP = 100;
 /** A segment is full when its terms take this much, which bounds the size of an allocation. */
 const TERM_BYTES_MAX = 48 * MIB;
 const ROW_BYTES = 100;
+/** The values of a numeric field that share a minimum and a maximum. */
+export const BLOCK_VALUES = 256;
 
 // The numbers that describe a row.
 const KEY = 0;
@@ -92,6 +94,8 @@ export class Segment {
   readonly keys: TermTable = new TermTable(false);
   /** By field: a row and a number, or a row, a longitude and a latitude, for each value. */
   readonly numbers: (NumberList | undefined)[] = [];
+  /** By numeric field: the minimum and the maximum of each block, which a range can skip. */
+  readonly numberBounds: number[][] = [];
   readonly vectors: (VectorColumn | undefined)[] = [];
   /** It includes a row that is being appended. */
   rowCount = 0;
@@ -248,6 +252,7 @@ export class Segment {
     for (let next = 0; next < numbers.length; next += width) {
       const list = (this.numbers[at] ??= new NumberList());
       if (!list.hasRoom(1 + width)) yield* list.makeRoom(1 + width);
+      if (width === 1) this.#widenBounds(at, list.length / 2, numbers[next]!);
       list.push(row);
       list.push(numbers[next]!);
       if (width === 2) list.push(numbers[next + 1]!);
@@ -262,6 +267,13 @@ export class Segment {
       (this.vectors[at] ??= new VectorColumn(field)).append(row, vector);
       if (meter.spend(20 + vector.length)) yield;
     }
+  }
+
+  #widenBounds(field: number, position: number, value: number): void {
+    const bounds = (this.numberBounds[field] ??= []);
+    const at = 2 * Math.floor(position / BLOCK_VALUES);
+    bounds[at] = Math.min(bounds[at] ?? value, value);
+    bounds[at + 1] = Math.max(bounds[at + 1] ?? value, value);
   }
 
   *#addWords(
