@@ -40,7 +40,7 @@ export type SearchLimit =
 /** The value and documentation of each limit. */
 export const searchLimits: Record<SearchLimit, Limit> = {
   searchIndexesMax: {
-    value: 64,
+    value: 1_024,
     unit: "number",
     description: "Search indexes in a cluster.",
     whenExceeded: "`FT.CREATE` is rejected.",

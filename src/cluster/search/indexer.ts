@@ -80,7 +80,7 @@ export class Indexer {
   }
 
   get hasWork(): boolean {
-    if (this.#round !== null || this.#dirty.size > 0) return true;
+    if (this.#round !== null || this.#dirty.size > 0 || !this.#isBuilt) return true;
     return !this.isCurrent || this.index.needsCompaction;
   }
 

@@ -10,6 +10,7 @@ import { ColdNode } from "../testing/cold-node.ts";
 import { MACHINES, ShardedCluster } from "../testing/sharded-cluster.ts";
 import { SimCluster } from "../testing/sim-cluster.ts";
 import { SplitCluster } from "../testing/split-cluster.ts";
+import { Indexer } from "./indexer.ts";
 import { ShardIndexes } from "./shard-indexes.ts";
 import { describeByScan, describeIndex } from "./testing/full-scan.ts";
 
@@ -151,6 +152,30 @@ test("a document that changes while it is copied is read again", async () => {
   expect(index.rowCount).toBe(0);
   await cluster.until("the index is current", () => node.search.dirtyKeys === 0);
   expect(index.snapshot()).toMatchObject({ documents: 1, records: 5 });
+});
+
+test("a write touches only its own indexes, and a new definition keeps the others", async () => {
+  const { cluster, node } = await single();
+  const others = Array.from({ length: limits.searchIndexesMax - 1 }, (_, at) =>
+    parseDefinition(`PREFIX 1 doc${at}: SCHEMA a TEXT`.split(" ")),
+  );
+  node.search.setDefinitions(others);
+  const kept = node.system.indexes.indexerOf(others[0]!);
+  node.search.setDefinitions([...others, DEFINITION]);
+  expect(node.system.indexes.indexerOf(others[0]!)).toBe(kept);
+  await cluster.world.advance(100);
+  const spies = [
+    vi.spyOn(Indexer.prototype, "keyChanged"),
+    vi.spyOn(Indexer.prototype, "hasWork", "get"),
+    vi.spyOn(SearchIndex.prototype, "bytes", "get"),
+  ];
+  await cluster.world.settle(cluster.client(1).run("HSET", "doc12:1", "a", "text"));
+  await cluster.world.advance(100);
+  const touched = spies.map(({ mock }) => new Set<unknown>(mock.contexts).size);
+  for (const spy of spies) spy.mockRestore();
+  expect(touched).toEqual([2, 2, 2]);
+  expect(node.system.indexes.indexerOf(others[12]!)!.index.rowCount).toBe(1);
+  expect(await checkedDocuments(cluster, node)).toBe(1);
 });
 
 test("a dropped index is kept for an equal definition, and is then freed", async () => {

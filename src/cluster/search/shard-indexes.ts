@@ -14,6 +14,7 @@ import type { IndexMemory } from "../resources/memory-limit.ts";
 import { Indexer } from "./indexer.ts";
 import { KeyReader } from "./key-reader.ts";
 import type { NodeSearch } from "./node-search.ts";
+import { PrefixTable } from "./prefix-table.ts";
 
 /** The time that a query may spend on making its index current. */
 const QUERY_STEP_MS = 1;
@@ -59,9 +60,13 @@ export class ShardIndexes implements ChangeObserver {
   readonly #memory: IndexMemory;
   /** Null if there is no index. */
   #reader: KeyReader | null = null;
-  /** The indexers by the ID of their definition, and in the order of their next turns. */
+  /** The indexers by the ID of their definition. */
   readonly #byId = new Map<string, Indexer>();
-  #indexers: Indexer[] = [];
+  #byPrefix = new PrefixTable([]);
+  /** Those that may have work or are awaited, in the order of their turns. The others cost nothing. */
+  #busy = new Set<Indexer>();
+  /** What each indexer has contributed to `#memory`. */
+  readonly #sizes = new Map<Indexer, { bytes: number; liveBytes: number }>();
   /** The indexes that did not fit or have had a fault. */
   readonly #abandoned = new Map<string, Abandoned>();
   /**
@@ -107,6 +112,7 @@ export class ShardIndexes implements ChangeObserver {
     if (indexer.isUnreadable && indexer.isCurrent && startMs - this.#corruptAtMs > UNREADABLE_MS)
       indexer.retryUnreadable();
     if (!indexer.isCurrent) {
+      this.#busy.add(indexer);
       this.#run(indexer, startMs + QUERY_STEP_MS, true);
       this.#measure();
       this.#search.schedule(this);
@@ -162,17 +168,17 @@ export class ShardIndexes implements ChangeObserver {
 
   /** Whether every index has had its first build. Later scans, as after a migration, are short. */
   get isBuilt(): boolean {
-    return this.#indexers.every(({ isBuilt }) => isBuilt);
+    return [...this.#busy].every(({ isBuilt }) => isBuilt);
   }
 
   /** The number of indexes that cannot answer until a scan has ended. */
   get building(): number {
-    return this.#indexers.filter(({ isBuilt, isScanning }) => !isBuilt || isScanning).length;
+    return [...this.#busy].filter(({ isBuilt, isScanning }) => !isBuilt || isScanning).length;
   }
 
   /** The number of changed keys that have yet to be indexed. */
   get dirtyKeys(): number {
-    return this.#indexers.reduce((sum, { dirtyCount }) => sum + dirtyCount, 0);
+    return [...this.#busy].reduce((sum, { dirtyCount }) => sum + dirtyCount, 0);
   }
 
   get hasWaiters(): boolean {
@@ -185,13 +191,20 @@ export class ShardIndexes implements ChangeObserver {
     const { store, database } = this.#reader!;
     if (store.isTentative || store.arena.databaseOf(ref) !== database.id) return;
     let hasWork = false;
-    for (const indexer of this.#indexers) if (indexer.keyChanged(ref, isRemoved)) hasWork = true;
+    const { arena } = store;
+    const [bytes, offset] = [arena.bytes[ref >>> 16]!, arena.keyOffset(ref)];
+    for (const indexer of this.#byPrefix.candidates(bytes, offset, arena.keyLength(ref))) {
+      if (!indexer.keyChanged(ref, isRemoved)) continue;
+      this.#busy.add(indexer);
+      hasWork = true;
+    }
     this.#hasShrunk ||= hasWork && isRemoved;
     if (hasWork) this.#search.schedule(this);
   }
 
   slotsChanged(slots: readonly number[]): void {
-    for (const indexer of this.#indexers) indexer.slotsChanged(slots);
+    this.#busy = new Set(this.#byId.values());
+    for (const indexer of this.#busy) indexer.slotsChanged(slots);
     this.#search.schedule(this);
   }
 
@@ -217,7 +230,9 @@ export class ShardIndexes implements ChangeObserver {
         const part = indexer.splitOff(reader, slots);
         if (part !== null) this.#byId.set(id, part);
       }
+      source.#busy = new Set(source.#byId.values());
       source.#measure();
+      this.#search.schedule(source);
     }
     this.update();
   }
@@ -238,7 +253,13 @@ export class ShardIndexes implements ChangeObserver {
         this.#byId.set(id, new Indexer(reader, definition, this.#isReplaying));
       }
     }
-    this.#indexers = [...this.#byId.values()];
+    this.#busy = new Set(this.#byId.values());
+    this.#byPrefix = new PrefixTable(this.#busy);
+    for (const indexer of this.#sizes.keys()) {
+      if (this.#busy.has(indexer)) continue;
+      this.#setSize(indexer, 0, 0);
+      this.#sizes.delete(indexer);
+    }
     this.#measure();
     if (this.isActive || this.hasWaiters) this.#search.schedule(this);
     else this.#replica.throttle.setForIndexes(0);
@@ -288,7 +309,7 @@ export class ShardIndexes implements ChangeObserver {
     if (this.#reader !== null) this.#reader.store.observer = null;
     this.#reader = null;
     this.#byId.clear();
-    this.#indexers = [];
+    this.#busy.clear();
     this.#abandoned.clear();
   }
 
@@ -308,16 +329,23 @@ export class ShardIndexes implements ChangeObserver {
     this.#follow();
     this.#isPaused = this.#isReplaying;
     if (this.#isPaused && this.isActive) return "done";
-    const indexers = this.#indexers;
-    for (let turns = indexers.length; turns > 0; turns--) {
-      const indexer = indexers.shift()!;
-      indexers.push(indexer);
+    let turns = this.#busy.size;
+    for (const indexer of this.#busy) {
+      if (turns-- === 0) break;
+      this.#busy.delete(indexer);
+      this.#busy.add(indexer);
       if (!this.#run(indexer, untilMs, false)) break;
     }
     this.#measure();
     this.#wakeQueries();
     this.#throttle();
-    if (this.#indexers.some((it) => it.arrival === null && it.hasWork)) return "more";
+    let hasMore = false;
+    for (const indexer of this.#busy) {
+      if (indexer.arrival !== null) continue;
+      if (indexer.hasWork) hasMore = true;
+      else if (!this.#awaited.has(indexer)) this.#busy.delete(indexer);
+    }
+    if (hasMore) return "more";
     return [...this.#awaited.values()].some(({ wokenMs }) => wokenMs < Infinity)
       ? "blocked"
       : "done";
@@ -348,7 +376,7 @@ export class ShardIndexes implements ChangeObserver {
     const nowMs = this.#search.clock.monotonicMs();
     let wakes = this.#mustWake;
     for (const [indexer, wait] of this.#awaited) {
-      const isGone = !this.#indexers.includes(indexer);
+      const isGone = !this.#busy.has(indexer);
       if (wait.wokenMs === Infinity && (isGone || indexer.isCurrent)) {
         wait.wokenMs = nowMs;
         wakes = true;
@@ -367,7 +395,7 @@ export class ShardIndexes implements ChangeObserver {
   #throttle(): void {
     const nowMs = this.#search.clock.monotonicMs();
     let strength = 0;
-    for (const indexer of this.#indexers) {
+    for (const indexer of this.#busy) {
       const backlog = indexer.dirtyCount / limits.searchDirtyKeysMax;
       strength = Math.max(strength, (backlog - BACKLOG_FROM) / (BACKLOG_TO - BACKLOG_FROM));
       const wait = this.#awaited.get(indexer);
@@ -388,30 +416,33 @@ export class ShardIndexes implements ChangeObserver {
 
   /** Reports the memory of the indexes, and abandons those that are faulty or exceed the limit. */
   #measure(): void {
-    for (const [id, { fault }] of this.#byId) {
+    for (const { fault, definition } of this.#busy) {
       if (fault === null) continue;
       this.#search.report("error", "internal error in search", { error: fault.error });
       const where =
         fault.key === null ? "" : `, at the key ${JSON.stringify(fault.key.slice(0, 128))}`;
+      const id = this.#search.idOf(definition);
       this.#abandon(id, INTERNAL_ERROR + where, this.#search.clock.monotonicMs() + FAULT_MS);
       return;
     }
-    const memory = this.#memory;
     this.#hasShrunk = false;
-    let [bytes, liveBytes] = [0, 0];
-    for (const { index } of this.#indexers) {
-      bytes += index.bytes;
-      liveBytes += index.liveBytes;
-    }
-    this.#search.addBytes(bytes - memory.bytes, liveBytes - memory.liveBytes);
-    [memory.bytes, memory.liveBytes] = [bytes, liveBytes];
+    for (const it of this.#busy) this.#setSize(it, it.index.bytes, it.index.liveBytes);
     if (!this.#search.stopsBuilds) return;
+    const { bytes } = this.#memory;
     for (const [id, indexer] of this.#byId) {
       if (indexer.isBuilt || indexer.index.liveBytes === 0) continue;
       const abandoned = this.#abandon(id, TOO_LARGE, Infinity);
       abandoned.retryBytesPerKey = this.#freeBytesPerKey * RETRY_GROWTH;
       return this.#search.report("warn", "search index does not fit into memory", { bytes });
     }
+  }
+
+  #setSize(indexer: Indexer, bytes: number, liveBytes: number): void {
+    const last = this.#sizes.get(indexer) ?? { bytes: 0, liveBytes: 0 };
+    this.#sizes.set(indexer, { bytes, liveBytes });
+    this.#memory.bytes += bytes - last.bytes;
+    this.#memory.liveBytes += liveBytes - last.liveBytes;
+    this.#search.addBytes(bytes - last.bytes, liveBytes - last.liveBytes);
   }
 
   /** Frees an index, and measures the others again. */
