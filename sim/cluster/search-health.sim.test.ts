@@ -79,7 +79,7 @@ test("a lone node is ready and serves other commands while it rebuilds", async (
 test("a failure's key and cause are shown only to users who may list them", async () => {
   const { site, machines } = await start(3);
   await site.command(CREATE);
-  await site.command("HSET b:secret year soon");
+  await site.command("HSET b:secret\u2028 year soon");
   await site.advance(2_000);
   const follower = machines.find((each) => each !== site.leader)!;
   const reportFor = async (rules: string): Promise<string> => {
@@ -89,7 +89,7 @@ test("a failure's key and cause are shown only to users who may list them", asyn
     return String(plain(await site.run(client.call("INFO", "REPORT"))));
   };
   expect(await reportFor("+@all %R~b:*")).toMatch(
-    /1 document on node \d, such as \\"b:secret\\" in the index books \(Invalid numeric value/,
+    /1 document on node \d, such as \\"b:secret \\" in the index books \(Invalid numeric value/,
   );
   for (const rules of ["+@all ~c:*", "+@all -@search ~*"]) {
     const report = await reportFor(rules);

@@ -40,6 +40,7 @@ describe.skipIf(chromiumPath === undefined && !isRequired)("the Search page", ()
     const schema = "title TEXT year NUMERIC v VECTOR FLAT 6 TYPE FLOAT32 DIM 2 DISTANCE_METRIC L2";
     await db.command("FT.CREATE", "books", "PREFIX", 1, "book:", "SCHEMA", ...schema.split(" "));
     await page.getByText("1 document could not be indexed").waitFor();
+    await page.getByLabel("Problems").getByText('such as "book:bad" in the index books').waitFor();
     const cells = await page.getByLabel("Indexes").getByRole("cell").allTextContents();
     expect(cells.slice(0, -1)).toEqual(["books", "Ready", "Hash", "book:*", "3", "25", "1"]);
 

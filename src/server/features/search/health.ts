@@ -75,7 +75,10 @@ export class IndexHealth implements FeaturePart, IndexHealthService {
       if (!state.user.mayUsePrefixes(definition.prefixes, by, false)) continue;
       const { key, reason } = index.snapshot().lastFailure!;
       const text = `"${shown(key)}" in the index ${shown(name)} (${shown(reason)})`;
-      return Buffer.from(text, "latin1").toString();
+      // A key must not end a line of the report, or control a terminal.
+      return Buffer.from(text, "latin1")
+        .toString()
+        .replaceAll(/[\p{C}\p{Z}]/gu, " ");
     }
     return null;
   }
