@@ -113,7 +113,16 @@ test("limits fail the query", async () => {
   changeLimits({ searchRowsMax: 5 });
   expect(await send("FT.AGGREGATE idx *")).toMatch(/more than 5 rows/);
   changeLimits({ aggregateRowsMax: 5 });
-  expect(await send("FT.AGGREGATE idx * GROUPBY 1 @t")).toMatch(/more than 5 documents/);
+  expect(await send("FT.AGGREGATE idx * GROUPBY 1 @n")).toMatch(/more than 5 documents/);
+});
+
+test("the groups of a tag are counted beyond the limit on documents", async () => {
+  changeLimits({ aggregateRowsMax: 2 });
+  expect(await send("FT.AGGREGATE idx * GROUPBY 1 @t REDUCE COUNT 0 AS c")).toEqual([
+    "2",
+    ["t", "é", "c", "3"],
+    ["t", "x", "c", "3"],
+  ]);
 });
 
 test("counts facets and lists tags over all shards", async () => {

@@ -7,6 +7,8 @@ type FieldType = "TEXT" | "TAG" | "NUMERIC" | "GEO" | "VECTOR";
 
 interface Field {
   readonly name: string;
+  /** The member of a document, which may be the name of another field. */
+  readonly path: string;
   readonly type: FieldType;
   readonly options: readonly string[];
 }
@@ -40,8 +42,10 @@ export class SearchDraw {
     this.#dimensions = random.pick([2, 3, 17]);
     this.#keyCount = random.between(5, 30);
     const types = [random.pick(TYPES.slice(0, 4)), ...this.#some(1, 5, () => random.pick(TYPES))];
+    const shift = random.between(0, 1);
     this.#fields = types.map((type, at) => ({
       name: `f${at}`,
+      path: `f${at + shift}`,
       type,
       options: this.#options(type),
     }));
@@ -49,8 +53,8 @@ export class SearchDraw {
   }
 
   #define(): Words {
-    const schema = this.#fields.flatMap(({ name, type, options }) => [
-      ...(this.#isJson ? [`$.${name}`, "AS", name] : [name]),
+    const schema = this.#fields.flatMap(({ name, path, type, options }) => [
+      ...[this.#isJson ? `$.${path}` : path, "AS", name],
       type,
       ...options,
     ]);
@@ -79,21 +83,21 @@ export class SearchDraw {
   write(): Words {
     const random = this.#random;
     const [key, field] = [this.#key(), random.pick(this.#fields)];
-    const [path, value] = [`$.${field.name}`, this.#value(field)];
+    const [path, value] = [`$.${field.path}`, this.#value(field)];
     const edits = this.#isJson
       ? [
           ["JSON.SET", key, path, JSON.stringify(value)],
-          ["JSON.MERGE", key, "$", JSON.stringify({ [field.name]: value })],
+          ["JSON.MERGE", key, "$", JSON.stringify({ [field.path]: value })],
           ["JSON.DEL", key, path],
           ["JSON.NUMINCRBY", key, path, "1"],
           ["JSON.STRAPPEND", key, path, '" stone"'],
         ]
       : [
-          ["HSET", key, field.name, hashValueOf(value)],
-          ["HSETNX", key, field.name, hashValueOf(value)],
-          ["HDEL", key, field.name],
-          ["HINCRBY", key, field.name, "1"],
-          ["HPEXPIREAT", key, "1", "FIELDS", "1", field.name],
+          ["HSET", key, field.path, hashValueOf(value)],
+          ["HSETNX", key, field.path, hashValueOf(value)],
+          ["HDEL", key, field.path],
+          ["HINCRBY", key, field.path, "1"],
+          ["HPEXPIREAT", key, "1", "FIELDS", "1", field.path],
         ];
     if (random.chance(0.4)) return random.pick(edits);
     if (random.chance(0.6)) return this.#store(key);
@@ -113,7 +117,13 @@ export class SearchDraw {
     const vector = this.#fields.find(({ type }) => type === "VECTOR");
     const filter = random.chance(0.2) ? "*" : `(${this.#filter(2)})`;
     if (vector === undefined || random.chance(0.6)) {
-      const dialect = ["DIALECT", filter.includes("ismissing") ? "2" : random.pick(["1", "2"])];
+      const dialect = ["DIALECT", `${random.between(filter.includes("ismissing") ? 2 : 1, 4)}`];
+      const counted = this.#fields.filter(({ type }) => type === "TAG" || type === "NUMERIC");
+      if (counted.length > 0 && random.chance(0.15)) {
+        const fields = ["FIELDS", `${counted.length}`, ...counted.map(({ name }) => name)];
+        const count = this.#maybe(0.5, "COUNT 2");
+        return ["KV.FACETS", this.name, filter, ...fields, ...count, ...dialect];
+      }
       if (random.chance(0.2))
         return ["FT.AGGREGATE", this.name, filter, ...this.#stages(), ...dialect];
       return ["FT.SEARCH", this.name, filter, ...this.#searchOptions([]), ...dialect];
@@ -122,7 +132,8 @@ export class SearchDraw {
     const text = random.chance(0.7)
       ? `${filter}=>[KNN ${random.between(1, 12)} @${vector.name} $probe AS far]`
       : `@${vector.name}:[VECTOR_RANGE ${radius} $probe]=>{$YIELD_DISTANCE_AS: far}`;
-    const parameters = ["PARAMS", "2", "probe", hashValueOf(this.#vector()), "DIALECT", "2"];
+    const parameters = ["PARAMS", "2", "probe", hashValueOf(this.#vector())];
+    parameters.push("DIALECT", `${random.between(2, 4)}`);
     return ["FT.SEARCH", this.name, text, ...this.#searchOptions(["far"]), ...parameters];
   }
 
@@ -169,7 +180,7 @@ export class SearchDraw {
   #store(key: string): Words {
     const values = this.#fields
       .filter((_, at) => at === 0 || this.#random.chance(0.85))
-      .map((field) => [field.name, this.#value(field)] as const);
+      .map((field) => [field.path, this.#value(field)] as const);
     if (this.#isJson) return ["JSON.SET", key, "$", JSON.stringify(Object.fromEntries(values))];
     return ["HSET", key, ...values.flatMap(([name, value]) => [name, hashValueOf(value)])];
   }
@@ -230,10 +241,12 @@ export class SearchDraw {
     const [first, second] = [random.pick(this.#scalars()), random.pick(this.#scalars())];
     const reducer = random.pick(["SUM", "AVG", "MAX", "TOLIST", "COUNT_DISTINCT", "FIRST_VALUE"]);
     const loaded = [...new Set([`@${first}`, `@${second}`, "@__key"])];
-    const reducers = `REDUCE COUNT 0 AS size REDUCE ${reducer} 1 @${second} AS value`;
+    const load = random.pick([[], ["*"], loaded, [`@${first}`, "AS", "other"]]);
+    const reducers = this.#maybe(0.6, `REDUCE ${reducer} 1 @${second} AS value`).join(" ");
     return [
-      ...["LOAD", `${loaded.length}`, ...loaded],
-      ...this.#maybe(0.6, `GROUPBY 1 @${first} ${reducers}`),
+      ...(load[0] === "*" ? ["LOAD", "*"] : ["LOAD", `${load.length}`, ...load]),
+      ...this.#maybe(0.2, `FILTER exists(@${second})`),
+      ...this.#maybe(0.6, `GROUPBY 1 @${first} REDUCE COUNT 0 AS size ${reducers}`.trim()),
       ...this.#maybe(0.5, `SORTBY 2 @${first} ${random.pick(["ASC", "DESC"])}`),
       ...this.#maybe(0.4, `LIMIT ${random.between(0, 2)} ${random.between(1, 20)}`),
     ];

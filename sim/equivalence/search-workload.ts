@@ -128,7 +128,7 @@ export class SearchEquivalenceWorkload implements Workload {
       return false;
     };
     // Equal errors would prove nothing, and all generated definitions and queries are valid.
-    if (words[0]!.startsWith("FT.") && expected.kind === "error")
+    if ((isQuery(words) || words[0] === "FT.CREATE") && expected.kind === "error")
       return report("the reference rejects a valid command", textOf(expected));
     const [received, wanted] = [comparable(words, reply), comparable(words, expected)];
     if (received === wanted) return true;
@@ -156,7 +156,7 @@ async function send(
 }
 
 function isQuery([name]: Words): boolean {
-  return name!.startsWith("FT.") && name !== "FT.CREATE";
+  return name === "KV.FACETS" || (name!.startsWith("FT.") && name !== "FT.CREATE");
 }
 
 function comparable([name]: Words, reply: ReplyValue): string {

@@ -107,12 +107,19 @@ export function searchAll(index: SearchIndex): Search {
 /** @param latest The highest version so far. */
 export function drawSearch(random: SimRandom, index: SearchIndex, latest: number): Search {
   const filter = drawFilter(random, latest);
-  const kind = random.pick(["all", "all", "all", "keys", "count", "info", "newest", "nearest"]);
+  const kinds = ["all", "all", "keys", "count", "info", "newest", "nearest", "rows", "facets"];
+  const kind = random.pick(kinds);
+  const dialect = ["DIALECT", `${random.between(kind === "nearest" ? 2 : 1, 4)}`];
   const returned = random.chance(0.5) ? [] : ["RETURN", "3", "version", "color", "text"];
   const some = random.between(1, 6);
   const search = (limit: number, options: string[], more = {}): Search =>
-    searchOf(index, filter, filter[0], [...options, "LIMIT", "0", `${limit}`], { limit, ...more });
+    searchOf(index, filter, filter[0], [...options, ...dialect, "LIMIT", "0", `${limit}`], {
+      limit,
+      ...more,
+    });
   if (kind === "info") return countAll(index);
+  if (kind === "rows") return aggregateOf(index, filter, dialect);
+  if (kind === "facets") return facetsOf(index, filter, dialect);
   if (kind === "count") return search(0, []);
   if (kind === "keys") return search(ALL_ROWS, ["NOCONTENT"]);
   if (kind === "all") return search(ALL_ROWS, returned);
@@ -122,7 +129,7 @@ export function drawSearch(random: SimRandom, index: SearchIndex, latest: number
   const rank = (version: number): number =>
     (placeOf(version)[0] - x) ** 2 + (placeOf(version)[1] - y) ** 2;
   const text = `${filter === EVERYTHING ? "*" : `(${filter[0]})`}=>[KNN ${some} @place $at AS far]`;
-  const options = ["PARAMS", "2", "at", bytesOf([x, y]), "SORTBY", "far"];
+  const options = ["PARAMS", "2", "at", bytesOf([x, y]), "SORTBY", "far", ...dialect];
   return searchOf(index, filter, text, options, { limit: some, rank, countsRows: true });
 }
 
@@ -133,7 +140,7 @@ function searchOf(
   options: readonly string[],
   shape: Omit<DocumentQuery, "text" | "matches">,
 ): Search {
-  const words = ["FT.SEARCH", index.name, text, ...options, "DIALECT", "2"];
+  const words = ["FT.SEARCH", index.name, text, ...options];
   const query = { text: JSON.stringify(words), matches: matcher(index, filter), ...shape };
   const parse: Search["parse"] = (reply) => {
     const [count, ...items] = itemsOf(reply);
@@ -157,6 +164,37 @@ function searchOf(
   return { words, query, parse };
 }
 
+/** Sorts all matches by a number, which must not depend on the form in which the reply shows it. */
+function aggregateOf(index: SearchIndex, filter: Filter, dialect: readonly string[]): Search {
+  const steps = `LOAD * LOAD 6 @__key AS key @version AS v SORTBY 2 @v DESC MAX ${ALL_ROWS}`;
+  const words = ["FT.AGGREGATE", index.name, filter[0], ...steps.split(" "), ...dialect];
+  const shape = { limit: ALL_ROWS, rank: (version: number) => -version };
+  const parse: Search["parse"] = (reply) => {
+    const [count, ...items] = itemsOf(reply);
+    const all = items.map(returnedFields);
+    const mixed = all.find(({ v, version }) => Number(v) !== Number(version));
+    if (mixed !== undefined) return `a row has ${JSON.stringify(mixed)}`;
+    const rows = all.map(({ key, v }) => ({ key: String(key), version: Number(v) }));
+    return { total: Number(textOf(count)), rows };
+  };
+  const query = { text: JSON.stringify(words), matches: matcher(index, filter), ...shape };
+  return { words, query, parse };
+}
+
+/** Counts the matches. Each has one color, so the counts of the colors add up to the total. */
+function facetsOf(index: SearchIndex, filter: Filter, dialect: readonly string[]): Search {
+  const words = ["KV.FACETS", index.name, filter[0], "FIELDS", "1", "color", ...dialect];
+  const parse: Search["parse"] = (reply) => {
+    const [count, lists] = itemsOf(reply);
+    const counts = propertiesOf(itemsOf(lists)[0]);
+    const total = Object.values(counts).reduce((sum, each) => sum + Number(each), 0);
+    if (total === Number(textOf(count))) return { total, rows: [] };
+    return `${textOf(count)} matches have ${JSON.stringify(counts)}`;
+  };
+  const query = { text: JSON.stringify(words), matches: matcher(index, filter), limit: 0 };
+  return { words, query, parse };
+}
+
 /** Returns the values of a flat list of names and values. */
 export function propertiesOf(reply: ReplyValue | undefined): Record<string, string> {
   const texts = itemsOf(reply).map(textOf);
@@ -164,8 +202,13 @@ export function propertiesOf(reply: ReplyValue | undefined): Record<string, stri
 }
 
 function returnedFields(reply: ReplyValue | undefined): Record<string, unknown> {
-  const fields = propertiesOf(reply);
-  return { ...fields, ...(JSON.parse(fields["$"] ?? "{}") as object) };
+  const fields: Record<string, unknown> = propertiesOf(reply);
+  // From dialect 3 on, each value of a JSON document is in an array.
+  for (const [name, text] of Object.entries(propertiesOf(reply))) {
+    const isJson = name === "$" || (name !== "place" && text.startsWith("["));
+    if (isJson) fields[name] = [JSON.parse(text)].flat()[0];
+  }
+  return { ...fields, ...(fields["$"] as object | undefined) };
 }
 
 function countAll(index: SearchIndex): Search {

@@ -79,6 +79,10 @@ export interface LoadedField {
   /** The name of a hash field, or a JSONPath. The parser has resolved the names of the schema. */
   readonly path: string;
   readonly name: string;
+  /** Whether `loadsAll` leaves out another hash field that has this name. */
+  readonly hidesStored?: boolean;
+  /** Whether a JSONPath returns the array of its matches even without `loadsArrays`. */
+  readonly isArray?: boolean;
 }
 
 export type SortKey = number | string | null;

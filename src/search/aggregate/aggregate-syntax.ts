@@ -10,6 +10,8 @@ import { type AggregateRequest, type Clause, type Clauses, planAggregate } from 
 import { parseReducer, propertyName, type Reducer } from "./reducers.ts";
 
 const CURSOR_ROWS = 1000;
+/** The gateway adds this option once all shards know it. See `Clauses.isTyped`. */
+export const TYPED = "_TYPED";
 
 /** Parses the words from the query text on. */
 export function parseAggregate(
@@ -25,6 +27,7 @@ export function parseAggregate(
     loadsAll: false,
     addsScores: false,
     withCount: false,
+    isTyped: false,
     cursor: null,
   };
   let bytes = 0;
@@ -47,6 +50,7 @@ function readClause(reader: WordReader, clauses: Clauses): void {
   const keyword = keywordOf(word);
   if (keyword === "LOAD") readLoad(reader, clauses);
   else if (keyword === "ADDSCORES") clauses.addsScores = true;
+  else if (keyword === TYPED) clauses.isTyped = true;
   else if (keyword === "WITHCOUNT") clauses.withCount = true;
   else if (keyword === "WITHOUTCOUNT") clauses.withCount = false;
   else if (keyword === "WITHCURSOR") clauses.cursor = readCursor(reader);

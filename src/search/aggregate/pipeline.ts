@@ -3,11 +3,12 @@
 import { latin1 } from "../../base/bytes.ts";
 import { limits } from "../../base/limits/limits.ts";
 import { SearchError, type Steps } from "../documents.ts";
-import type { Hit, ShardHits } from "../query.ts";
+import type { Facet, Hit, ShardHits } from "../query.ts";
 import type { QueryMemory } from "../query-memory.ts";
 import { Budget } from "./budget.ts";
 import { evaluateAll } from "./expression.ts";
-import { type AggregateRequest, SCORE, type Stage } from "./plan.ts";
+import { SHOWN, shownRow } from "./loaded-values.ts";
+import { type AggregateRequest, SCORE, type Stage, WEIGHT } from "./plan.ts";
 import { groupRows } from "./reducers.ts";
 import { sorted } from "./sort.ts";
 import {
@@ -19,7 +20,6 @@ import {
   type Scalar,
   scalarsOf,
   sortOrder,
-  toNumber,
   type Value,
 } from "./values.ts";
 
@@ -30,7 +30,17 @@ export interface Aggregated {
   readonly rows: Row[];
 }
 
-function* rowsOf(request: AggregateRequest, hits: readonly Hit[], budget: Budget): Steps<Row[]> {
+/** Stands in for the documents that have one value, with the first of them and their number. */
+function* hitsOf({ shardQuery }: AggregateRequest, facets: readonly Facet[]): Generator<Hit> {
+  const { name, isArray } = shardQuery.load[0]!;
+  for (const { value, count, key } of facets) {
+    const bytes = Buffer.from(isArray === true ? `[${value}]` : `${value}`, "latin1");
+    const fields = value === null ? [] : [[name, bytes] as const];
+    yield { key, score: 0, sortKey: null, distances: [[WEIGHT, count]], fields };
+  }
+}
+
+function* rowsOf(request: AggregateRequest, hits: Iterable<Hit>, budget: Budget): Steps<Row[]> {
   const rows: Row[] = [];
   for (const { key, score, distances, fields } of hits) {
     const row: Row = new Map();
@@ -43,10 +53,10 @@ function* rowsOf(request: AggregateRequest, hits: readonly Hit[], budget: Budget
     for (const [alias, distance] of distances) set(alias, distance);
     for (const name of request.keyNames) set(name, key);
     for (const [name, bytes] of fields) {
-      // A field of the document does not replace a key, score or distance of the same name.
-      if (typeof row.get(name) === "number" || request.keyNames.includes(name)) continue;
-      const text = latin1(bytes);
-      set(name, request.numericNames.has(name) ? (toNumber(text) ?? text) : text);
+      if (request.ownNames.has(name)) continue;
+      const convert = request.converters.get(name);
+      if (convert === undefined) set(name, latin1(bytes));
+      else convert(bytes, set);
       if (budget.endsStep()) yield;
     }
     rows.push(row);
@@ -60,7 +70,7 @@ function* runStage(stage: Stage, { total, rows }: Aggregated, budget: Budget): S
     case "apply":
       yield* evaluateAll(stage.expression, rows, budget, (row, value) => {
         budget.allocate(bytesOf(value));
-        row.set(stage.name, value);
+        row.set(stage.name, value).delete(SHOWN + stage.name);
       });
       return { total, rows };
     case "filter": {
@@ -94,7 +104,7 @@ function* runStage(stage: Stage, { total, rows }: Aggregated, budget: Budget): S
 /** Runs the pipeline. It fails if the shards have returned fewer hits than it needs. */
 export function* runPipeline(
   request: AggregateRequest,
-  { total, hits }: ShardHits,
+  { total, hits, facets }: ShardHits,
   memory?: QueryMemory,
 ): Steps<Aggregated> {
   if (request.shardQuery.needsAll === true && total > request.shardQuery.count) {
@@ -102,13 +112,24 @@ export function* runPipeline(
     throw new SearchError(`ERR the aggregation would process more than ${most} documents`);
   }
   const budget = new Budget(memory);
-  let result: Aggregated = { total, rows: yield* rowsOf(request, hits, budget) };
+  const groups = yield* sorted([...(facets?.[0] ?? [])], budget, (left, right) => {
+    budget.read(left.key);
+    return left.key < right.key ? -1 : 1;
+  });
+  const sources = facets === undefined ? hits : hitsOf(request, groups);
+  let result: Aggregated = { total, rows: yield* rowsOf(request, sources, budget) };
   if (request.countNames !== null && total > 0) {
     result = { total: 1, rows: [new Map(request.countNames.map((name) => [name, total]))] };
   }
   for (const stage of request.stages) {
     result = yield* runStage(stage, result, budget);
     yield;
+  }
+  if (request.shardQuery.load.every(({ isArray }) => isArray !== true)) return result;
+  for (const [at, row] of result.rows.entries()) {
+    result.rows[at] = shownRow(row);
+    for (const value of row.values()) budget.read(value);
+    if (budget.endsStep()) yield;
   }
   return result;
 }

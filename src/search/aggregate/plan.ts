@@ -6,10 +6,13 @@ import type { LoadedField, Order, Query, QueryNode, ShardQuery } from "../query.
 import { fieldNamed, loadedField, type QueryOptions } from "../syntax/query-options.ts";
 import { shown } from "../syntax/word-reader.ts";
 import { compileExpression, type Expression } from "./expression.ts";
-import type { Reducer } from "./reducers.ts";
+import { type Converter, jsonConverter, textConverter } from "./loaded-values.ts";
+import { parseReducer, type Reducer } from "./reducers.ts";
 
 const KEY = "__key";
 export const SCORE = "__score";
+/** The number of documents that a row of `ShardQuery.facets` stands for. No client can name it. */
+export const WEIGHT = "\u0101";
 /** The rows that `SORTBY` keeps without `MAX` or `LIMIT`, as in Redis. */
 const SORTED_ROWS = 10;
 
@@ -40,6 +43,8 @@ export interface Clauses {
   loadsAll: boolean;
   addsScores: boolean;
   withCount: boolean;
+  /** Whether the shards send the inputs of steps as JSON, and count the groups of a tag. */
+  isTyped: boolean;
   cursor: { readonly count: number; readonly idleMs: number } | null;
 }
 
@@ -51,8 +56,10 @@ export interface AggregateRequest {
   readonly countNames: readonly string[] | null;
   /** The properties that hold the key of the document. */
   readonly keyNames: readonly string[];
-  /** The loaded properties that are `NUMERIC` fields. */
-  readonly numericNames: ReadonlySet<string>;
+  /** The properties that no stored field replaces: keys, the score and distances. */
+  readonly ownNames: ReadonlySet<string | null>;
+  /** For the loaded properties that may be more than their text. */
+  readonly converters: ReadonlyMap<string, Converter>;
   /** Whether Redis would count all rows before it replies. */
   readonly hasTotal: boolean;
   readonly cursor: Clauses["cursor"];
@@ -93,6 +100,8 @@ function aliasesOf(node: QueryNode): (string | null)[] {
 class Properties {
   /** The attributes that the steps read, by the name of their property. */
   readonly used = new Map<string, string>();
+  /** The properties that the query yields. */
+  readonly yielded: readonly (string | null)[];
   isGrouped = false;
   #computed: Set<string | null>;
   readonly #definition: IndexDefinition;
@@ -101,8 +110,9 @@ class Properties {
   constructor(definition: IndexDefinition, query: Query, clauses: Clauses) {
     this.#definition = definition;
     this.#clauses = clauses;
-    this.#computed = new Set([query.nearest?.alias ?? null, ...aliasesOf(query.filter)]);
-    if (clauses.addsScores) this.#computed.add(SCORE);
+    const score = clauses.addsScores ? SCORE : null;
+    this.yielded = [score, query.nearest?.alias ?? null, ...aliasesOf(query.filter)];
+    this.#computed = new Set(this.yielded);
   }
 
   readonly use = (name: string): void => {
@@ -148,10 +158,56 @@ function shardOrderOf(
     : null;
 }
 
-function countNamesOf(first: Stage | undefined): string[] | null {
-  if (first?.kind !== "group" || first.by.length > 0) return null;
-  const onlyCounts = [...first.reducers.values()].every(({ inputs }) => inputs.length === 0);
-  return onlyCounts ? [...first.reducers.keys()] : null;
+type Group = Extract<Stage, { kind: "group" }>;
+
+function onlyCounts(stage: Stage | undefined): stage is Group {
+  return stage?.kind === "group" && [...stage.reducers.values()].every((r) => !r.inputs.length);
+}
+
+/** If the index can count the groups of the first stage, makes that stage add up its counts. */
+function planFacets(
+  definition: IndexDefinition,
+  stages: Stage[],
+  used: ReadonlyMap<string, string>,
+): Pick<ShardQuery, "facets"> {
+  const [first] = stages;
+  if (!onlyCounts(first) || first.by.length !== 1 || !used.has(first.by[0]!)) return {};
+  const at = fieldNamed(definition, used.get(first.by[0]!)!);
+  if (definition.fields[at]?.type !== "TAG" || !definition.fields[at].isIndexed) return {};
+  const sum = parseReducer("SUM", [WEIGHT]);
+  stages[0] = {
+    ...first,
+    reducers: new Map([...first.reducers.keys()].map((name) => [name, sum])),
+  };
+  return { facets: { fields: [at], areWhole: true } };
+}
+
+/** Decides which fields the shards return, and how they become values. */
+function planLoad(
+  definition: IndexDefinition,
+  { used, isGrouped }: Properties,
+  clauses: Clauses,
+  showsArrays: boolean,
+): { load: LoadedField[]; keyNames: string[]; converters: Map<string, Converter> } {
+  const [load, keyNames] = [[] as LoadedField[], [] as string[]];
+  const converters = new Map<string, Converter>();
+  const hasJson = definition.on === "JSON" && (showsArrays || clauses.isTyped);
+  for (const [name, attribute] of isGrouped ? used : new Map([...clauses.load, ...used])) {
+    if (attribute === KEY) keyNames.push(name);
+    const loaded = attribute === KEY ? null : loadedField(definition, attribute, name);
+    if (loaded === null) continue;
+    const field = definition.fields[fieldNamed(definition, attribute)];
+    const isArray = hasJson && used.has(name) && !(name === "$" && clauses.loadsAll && !isGrouped);
+    load.push({ ...loaded, hidesStored: true, isArray });
+    if (isArray) {
+      const isNumeric = field?.type === "NUMERIC";
+      converters.set(name, jsonConverter(name, { isNumeric, showsArrays, isGrouped }));
+    } else if (field !== undefined) {
+      const isLoaded = clauses.loadsAll || clauses.load.has(name);
+      converters.set(name, textConverter(name, definition, field, isLoaded));
+    }
+  }
+  return { load, keyNames, converters };
 }
 
 /** Plans an aggregation. */
@@ -164,24 +220,20 @@ export function planAggregate(
   const properties = new Properties(definition, query, clauses);
   const stages = withSortLimits(clauses.steps).map((step) => properties.compile(step, params));
   const { used, isGrouped } = properties;
-  const [load, keyNames, numericNames] = [[] as LoadedField[], [] as string[], new Set<string>()];
-  for (const [name, attribute] of isGrouped ? used : new Map([...clauses.load, ...used])) {
-    const field = attribute === KEY ? null : loadedField(definition, attribute, name);
-    if (attribute === KEY) keyNames.push(name);
-    if (field !== null) load.push(field);
-    if (definition.fields[fieldNamed(definition, attribute)]?.type === "NUMERIC") {
-      numericNames.add(name);
-    }
-  }
+  const { load, keyNames, converters } = planLoad(definition, properties, clauses, dialect >= 3);
+  const ownNames = new Set([...properties.yielded, ...keyNames]);
   const hasTotal =
     clauses.withCount ||
     stages.some((stage) => (stage.kind === "limit" ? stage.count === 0 : !("expression" in stage)));
-  const countNames = countNamesOf(stages[0]);
+  const [head] = stages;
+  const countNames = onlyCounts(head) && head.by.length === 0 ? [...head.reducers.keys()] : null;
+  const counted =
+    clauses.isTyped && query.nearest === null ? planFacets(definition, stages, used) : {};
   const shardOrder = query.nearest === null ? shardOrderOf(definition, stages[0], used) : null;
   if (countNames !== null || shardOrder !== null) stages.shift();
   const first = stages.find(({ kind }) => kind !== "apply");
   let hitsNeeded = first?.kind === "limit" ? first.count && first.offset + first.count : Infinity;
-  if (countNames !== null) hitsNeeded = 0;
+  if (countNames !== null || counted.facets !== undefined) hitsNeeded = 0;
   const alias = query.nearest?.alias ?? null;
   const shardQuery: ShardQuery = {
     query,
@@ -194,7 +246,8 @@ export function planAggregate(
     loadsAll: clauses.loadsAll && !isGrouped,
     load,
     loadsArrays: dialect >= 3,
+    ...counted,
   };
   const { cursor } = clauses;
-  return { shardQuery, stages, countNames, keyNames, numericNames, hasTotal, cursor };
+  return { shardQuery, stages, countNames, keyNames, ownNames, converters, hasTotal, cursor };
 }

@@ -3,6 +3,7 @@ import { limits } from "../../base/limits/limits.ts";
 import { SearchError, type Steps } from "../documents.ts";
 import { unsupported } from "../syntax/word-reader.ts";
 import type { Budget } from "./budget.ts";
+import { SHOWN } from "./loaded-values.ts";
 import { sorted } from "./sort.ts";
 import {
   bytesOf,
@@ -270,7 +271,12 @@ export function* groupRows(
       if (combinations > 1) budget.allocate(by.length * ENTRY_BYTES);
       const number = keys.numberOf(chosen.map((value) => values.numberOf(value)).join());
       if (number === groups.length) {
-        checkRowCount(groups.push(new Map(by.map((name, at) => [name, chosen[at]!]))));
+        const group: Row = new Map();
+        for (const [at, name] of by.entries()) {
+          if (row.has(SHOWN + name)) group.set(SHOWN + name, row.get(SHOWN + name)!);
+          group.set(name, chosen[at]!);
+        }
+        checkRowCount(groups.push(group));
         members.push([]);
         budget.allocate(ROW_BYTES + bytesOf(chosen));
       }

@@ -12,15 +12,23 @@ export function* loadFields(
   meter: Meter,
 ): Steps<Hit["fields"]> {
   const isHash = document.on === "HASH";
-  const fields = loadsAll && isHash ? yield* document.entries() : [];
+  const fields: Hit["fields"][number][] = [];
   const names = new Set<string>();
-  for (const [name, value] of fields) {
-    if (load.length > 0) names.add(name);
-    if (meter.spend(20 + (value.length >> 4))) yield;
+  if (loadsAll && isHash) {
+    const paths = new Map(
+      load.map(({ name, path, hidesStored }) => [name, hidesStored ? path : name]),
+    );
+    for (const entry of yield* document.entries()) {
+      const [name, value] = entry;
+      if (paths.get(name) === name) names.add(name);
+      if ((paths.get(name) ?? name) === name) fields.push(entry);
+      if (meter.spend(20 + (value.length >> 4))) yield;
+    }
   }
-  for (const { path, name } of loadsAll && !isHash ? [{ path: "$", name: "$" }, ...load] : load) {
+  const wanted: typeof load = loadsAll && !isHash ? [{ path: "$", name: "$" }, ...load] : load;
+  for (const { path, name, isArray = false } of wanted) {
     if (names.has(name)) continue;
-    const value = isHash ? document.get(path) : jsonValue(document, path, loadsArrays);
+    const value = isHash ? document.get(path) : jsonValue(document, path, loadsArrays || isArray);
     if (value !== null) {
       names.add(name);
       fields.push([name, value]);

@@ -135,7 +135,7 @@ export function storedValues({ path }: Field, document: StoredDocument): Uint8Ar
 }
 
 /** Lists the elements of a JSON array without white space, or any other value itself. */
-function* elementsOf(json: Uint8Array): Generator<Uint8Array, void, void> {
+export function* elementsOf(json: Uint8Array): Generator<Uint8Array, void, void> {
   if (json[0] !== OPEN_BRACKET) return yield json;
   let start = 1;
   let depth = 0;

@@ -95,6 +95,19 @@ export class ScanModel {
     return rows.map((row) => ({ key: row.key, score: this.#score(filter, row) }));
   }
 
+  /** Returns each value of a field with its number of matches. Tags are in lower case. */
+  facet({ query }: ShardQuery, field: number): [unknown, number][] {
+    const values = this.rows
+      .filter((row) => this.#matches(query.filter, row))
+      .map((row) => row.values[field] as (string | number)[])
+      .flatMap((own) => [
+        ...new Set(own.map((v) => (typeof v === "string" ? v.toLowerCase() : v))),
+      ]);
+    return [...new Set(values)]
+      .sort((left, right) => (left < right ? -1 : 1))
+      .map((value) => [value, values.filter((each) => each === value).length]);
+  }
+
   #matches(node: QueryNode, row: Row): boolean {
     const values = "field" in node ? row.values[node.field]! : [];
     switch (node.kind) {

@@ -2,7 +2,7 @@
 import { limits } from "../../../base/limits/limits.ts";
 import type { Args } from "../../../resp/args.ts";
 import type { ReplyWriter } from "../../../resp/reply-writer.ts";
-import { parseAggregate } from "../../../search/aggregate/aggregate-syntax.ts";
+import { parseAggregate, TYPED } from "../../../search/aggregate/aggregate-syntax.ts";
 import { detachRows, runPipeline } from "../../../search/aggregate/pipeline.ts";
 import { isList, numberText, type Row, scalarsOf } from "../../../search/aggregate/values.ts";
 import { SearchError, type Steps } from "../../../search/documents.ts";
@@ -111,6 +111,7 @@ async function aggregate(session: Session, args: Args): Promise<LateReply> {
   const index = findIndex(session, args);
   const { name, incarnation } = session.state.user;
   const words = queryWordsOf(session, args);
+  if (session.server.level.supports("facets")) words.splice(1, 0, TYPED);
   const request = parseAggregate(words, index.definition);
   const hits = await fetchHits(session, index, "aggregate", words, request.shardQuery);
   const result = await runSteps(session, runPipeline(request, hits, queryOf(session).memory));
