@@ -156,7 +156,7 @@ export const searchLimits: Record<SearchLimit, Limit> = {
     value: 10_000,
     unit: "number",
     description: "Rows in one reply of `FT.AGGREGATE` or `FT.CURSOR READ`.",
-    whenExceeded: "The query is rejected.",
+    whenExceeded: "The query fails. A cursor returns the other rows later.",
   },
   searchQueryBytesMax: {
     value: 128 * KIB,
@@ -188,7 +188,8 @@ export const searchLimits: Record<SearchLimit, Limit> = {
     value: 200_000,
     unit: "number",
     description:
-      "Documents that `FT.AGGREGATE` processes, its groups, and the values of one group.",
+      "Documents that `FT.AGGREGATE` reads, its groups, the values of one group, and the " +
+      "distinct values of a facet or `FT.TAGVALS`. Counting by a tag takes any number of documents.",
     whenExceeded: "The query fails.",
   },
   searchMemoryBytesMax: {

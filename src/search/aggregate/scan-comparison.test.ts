@@ -171,6 +171,13 @@ test("only the documents with a spelling that the index does not keep are read",
   expect([groups.length, groups[0]]).toEqual([4_100, { t: "T0", n: 2 }]);
 });
 
+test("a row is replaced if only the form of its tag changes", () => {
+  const text = "word ".repeat(100);
+  const writes = ["a", ["a"]].map((t) => [1, { t, text }] as const);
+  const site = new Site("ON JSON SCHEMA $.t AS t TAG $.text AS text TEXT", writes);
+  expect(site.aggregate("*", "GROUPBY 1 @t")).toEqual([{ t: '["a"]' }]);
+});
+
 test("a sortable hash field is in lower case, unless it has UNF or is loaded", () => {
   const writes = ["Sony", "sony", "SONY"].map((t, n) => [n, { t }] as const);
   const site = new Site(

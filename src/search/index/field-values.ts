@@ -32,7 +32,7 @@ const NO_DIGEST: Digest = [NaN, NaN];
 /** The values of one field. Only the list that suits its type has any. */
 export interface FieldValues {
   isMissing: boolean;
-  /** The first stored value, even if it is invalid. It is null if it is unknown. */
+  /** The first stored value of a tag field, even if it is invalid. It is null if it is unknown. */
   stored: Uint8Array | undefined | null;
   readonly texts: Uint8Array[];
   /** A position is a longitude and a latitude. */
@@ -105,7 +105,7 @@ function* readField(
     return;
   }
   const stored = field.isIndexed || field.isSortable ? storedValues(field, document) : [];
-  into.stored = stored[0];
+  if (field.type === "TAG") into.stored = stored[0];
   for (const whole of stored) into.bytes += whole.length;
   if (into.bytes > limits.searchDocumentBytesMax) return;
   let count = 0;
@@ -220,8 +220,9 @@ export function firstText(field: Exclude<Field, VectorField>, from: StoredDocume
 export function* digestOf({ fields, failure }: RowValues, meter: Meter): Steps<Digest> {
   if (fields.reduce((sum, { bytes }) => sum + bytes, 0) < DIGESTED_BYTES_MIN) return NO_DIGEST;
   const hash = createHash("sha256").update(JSON.stringify(failure));
-  for (const { isMissing, texts, numbers, vectors } of fields) {
+  for (const { isMissing, stored, texts, numbers, vectors } of fields) {
     const shape = [Number(isMissing), texts.length, numbers.length, vectors.length];
+    shape.push(stored === null ? -1 : (stored?.length ?? -2));
     hash.update(
       new Float64Array(
         shape.concat(
@@ -230,7 +231,7 @@ export function* digestOf({ fields, failure }: RowValues, meter: Meter): Steps<D
         ),
       ),
     );
-    for (const values of [texts, vectors]) {
+    for (const values of [texts, vectors, stored ? [stored] : []]) {
       for (const value of values) {
         hash.update(value);
         if (meter.spend(20 + (value.byteLength >> 2))) yield;
