@@ -159,4 +159,19 @@ describe("MEMORY USAGE", () => {
     expect(some).toBeGreaterThan(all * 0.8);
     expect(some).toBeLessThan(all * 1.2);
   });
+
+  test.each([1_024, 1_536, 6_144])("grows little for short fields beside %i bytes", (size) => {
+    tester = CommandTester.inMemory();
+    const [vector, title] = [
+      ["v", "x".repeat(size)],
+      ["t", "x".repeat(50)],
+    ];
+    const usageOf = (...fields: string[][]): number => {
+      tester.run("del", "k");
+      tester.run("hset", "k", ...fields.flat());
+      return tester.run("memory", "usage", "k", "SAMPLES", 0) as number;
+    };
+    expect(usageOf(vector, title, ["n", "12"]) - usageOf(vector)).toBeLessThan(400);
+    expect(usageOf(["a", "12"], vector, ["z", title[1]!]) - usageOf(vector)).toBeLessThan(400);
+  });
 });

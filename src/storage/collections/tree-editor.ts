@@ -146,8 +146,10 @@ export class TreeEditor extends Tree {
     const { entries, nodes } = this;
     const used = nodes.usedBytes(this.leaf);
     const isFull = used > 0 && this.#isTooFull(used + size, nodes.count(this.leaf) + count);
-    // A tree that grows at one end fills its leaves completely, so allocate the full size.
-    const capacity = Math.max(size, this.#leafBytesMax);
+    // A tree that grows at one end fills its leaves completely, so allocate the full size. A
+    // leaf that is full with one entry, such as a vector beside short fields, is no sign of that.
+    const capacity =
+      isFull && nodes.count(this.leaf) > 1 ? Math.max(size, this.#leafBytesMax) : size;
     if (isFull && entries.isAtEnd && this.isLastLeaf) this.#addLeaf(1, capacity);
     else if (isFull && entries.at === entries.from && this.isFirstLeaf) this.#addLeaf(0, capacity);
     else this.makePathWritable();
