@@ -17,7 +17,7 @@ const WARM_UP_MS = 1_000;
 /** Most functions run once for each query, and V8 optimizes them only after many calls. */
 const WARM_UP_QUERIES = 1_000;
 const BUILD_TIMEOUT_MS = 600_000;
-const VECTOR = `VECTOR FLAT 6 TYPE FLOAT32 DIM ${DIMENSIONS} DISTANCE_METRIC COSINE`.split(" ");
+const VECTOR = `VECTOR HNSW 6 TYPE FLOAT32 DIM ${DIMENSIONS} DISTANCE_METRIC COSINE`.split(" ");
 /** Embedding services send about this many decimal places. */
 const JSON_SCALE = 1e9;
 

@@ -21,6 +21,8 @@ export interface DocumentQuery {
   readonly limit: number;
   /** If set, the rows ascend by this value, and then by key. */
   rank?(version: number): number;
+  /** If set, the rows may also be the first by this value, as the sketches of `HNSW` select. */
+  sketchRank?(version: number): number;
   /** Whether the total counts only the rows, as with `KNN`. */
   readonly countsRows?: boolean;
 }
@@ -55,6 +57,7 @@ interface PlacedRead {
   readonly seen: Cut;
 }
 
+type Ranking = "rank" | "sketchRank";
 type Range = readonly [least: number, most: number];
 
 const FINDINGS_MAX = 5;
@@ -118,8 +121,8 @@ function checkStates(read: DocumentRead, groups: readonly Group[]): Finding | nu
   return { rule: "the total is wrong", text: `it must be from ${least} to ${most}` };
 }
 
-function precedes(query: DocumentQuery, a: Row, b: Row): boolean {
-  const difference = query.rank!(a.version!) - query.rank!(b.version!);
+function precedes(query: DocumentQuery, a: Row, b: Row, by: Ranking = "rank"): boolean {
+  const difference = query[by]!(a.version!) - query[by]!(b.version!);
   return difference === 0 ? a.key < b.key : difference < 0;
 }
 
@@ -132,7 +135,9 @@ function allowedBy({ query, rows, total }: DocumentRead): Allows {
     if (returned.has(key)) return isMatch && (returned.get(key) ?? version) === version;
     if (!isMatch) return true;
     if (!isTruncated) return false;
-    return last === undefined || !query.rank || precedes(query, last, { key, version });
+    const row = { key, version };
+    if (last === undefined || !query.rank || precedes(query, last, row)) return true;
+    return !!query.sketchRank && rows.every((each) => precedes(query, each, row, "sketchRank"));
   };
 }
 

@@ -39,7 +39,7 @@ export class SearchDraw {
     this.name = name;
     this.#random = random;
     this.#isJson = random.chance(0.5);
-    this.#dimensions = random.pick([2, 3, 17]);
+    this.#dimensions = random.pick([2, 3, 17, 65, 65]);
     this.#keyCount = random.between(5, 30);
     const types = [random.pick(TYPES.slice(0, 4)), ...this.#some(1, 5, () => random.pick(TYPES))];
     const shift = random.between(0, 1);

@@ -2,6 +2,9 @@
 // version, so a reply shows which write it has seen, and whether it mixes several.
 import type { SimRandom } from "../../src/platform/simulated/sim-random.ts";
 import { itemsOf, type ReplyValue, textOf } from "../../src/resp/reply-reader.ts";
+import type { VectorField } from "../../src/search/definition.ts";
+import { parseDefinition } from "../../src/search/syntax/definition-syntax.ts";
+import { marginOf, SketchProbe } from "../../src/search/vectors/sketches.ts";
 import type { DocumentQuery, DocumentRead, Row } from "../checkers/search-results.ts";
 
 export const INDEXED_PREFIX = "search:";
@@ -24,6 +27,12 @@ export interface Search {
 const COLORS = ["red", "green", "blue", "black"];
 const ANIMALS = ["zebra", "otter", "camel", "heron", "tiger"];
 const PLACES = 53;
+/** The fewest dimensions that have sketches. All but the first two are 0. */
+const DIMENSIONS = 65;
+const vectorType = (algorithm: string): string =>
+  `VECTOR ${algorithm} 6 TYPE FLOAT32 DIM ${DIMENSIONS} DISTANCE_METRIC L2`;
+const SKETCHED = parseDefinition(`SCHEMA v ${vectorType("HNSW")}`.split(" "))
+  .fields[0] as VectorField;
 /** More than a run has keys. */
 const ALL_ROWS = 5_000;
 
@@ -41,8 +50,12 @@ function fieldsOf(version: number): { version: number; color: string; text: stri
   return { version, color: COLORS[version % COLORS.length]!, text };
 }
 
-function placeOf(version: number): [number, number] {
-  return [(version * 17) % PLACES, version % 7];
+function pointOf(x: number, y: number): [number, number, ...number[]] {
+  return [x, y, ...new Array<number>(DIMENSIONS - 2).fill(0)];
+}
+
+function placeOf(version: number): [number, number, ...number[]] {
+  return pointOf((version * 17) % PLACES, version % 7);
 }
 
 function bytesOf(vector: readonly number[]): string {
@@ -66,7 +79,8 @@ export function createCommand({ name, on }: SearchIndex, variant: number): strin
     field("version", variant % 2 === 0 ? "NUMERIC" : "NUMERIC SORTABLE"),
     field("color", "TAG"),
     field("text", `TEXT WEIGHT ${1 + variant}`),
-    field("place", "VECTOR FLAT 6 TYPE FLOAT32 DIM 2 DISTANCE_METRIC L2"),
+    field("place", vectorType("FLAT")),
+    `${on === "JSON" ? "$." : ""}place AS sketched ${vectorType("HNSW")}`,
   ];
   const command = `FT.CREATE ${name} ON ${on} PREFIX 1 ${INDEXED_PREFIX} SCHEMA`;
   return [command, ...schema].flatMap((part) => part.split(" "));
@@ -128,9 +142,16 @@ export function drawSearch(random: SimRandom, index: SearchIndex, latest: number
   const [x, y] = [random.between(0, PLACES), random.between(0, 7)];
   const rank = (version: number): number =>
     (placeOf(version)[0] - x) ** 2 + (placeOf(version)[1] - y) ** 2;
-  const text = `${filter === EVERYTHING ? "*" : `(${filter[0]})`}=>[KNN ${some} @place $at AS far]`;
-  const options = ["PARAMS", "2", "at", bytesOf([x, y]), "SORTBY", "far", ...dialect];
-  return searchOf(index, filter, text, options, { limit: some, rank, countsRows: true });
+  const [field, vector] = [random.pick(["place", "sketched"]), Float64Array.from(pointOf(x, y))];
+  const text = `${filter === EVERYTHING ? "*" : `(${filter[0]})`}=>[KNN ${some} @${field} $at AS far]`;
+  const options = ["PARAMS", "2", "at", bytesOf(pointOf(x, y)), "SORTBY", "far", ...dialect];
+  const shape = { limit: some, rank, countsRows: true };
+  const margin = field === "place" ? null : marginOf(SKETCHED, vector);
+  if (margin === null) return searchOf(index, filter, text, options, shape);
+  const probe = new SketchProbe(SKETCHED, vector, margin);
+  const sketchRank = (version: number): number =>
+    probe.rankOf(Float32Array.from(placeOf(version)), rank(version));
+  return searchOf(index, filter, text, options, { ...shape, sketchRank });
 }
 
 function searchOf(

@@ -18,7 +18,8 @@ test("each feature keeps its level", () => {
     10 queuesAndLocks json 11 redis8 13 uniformChecks producerPauses lostKeys
     14 txnMarkers migrationMarkers orderedRetries scanWithType replacedDestinations
     15 watchedExpiries pipelineReplies ignoredCursors
-    16 revokedLocks previews facets orderedFeed pollAddresses joinPasswords stagedResyncs
+    16 revokedLocks previews facets orderedFeed textOptions pollAddresses joinPasswords
+      sketches wholeVectors stagedResyncs
       importLocks
       atomicReads indexFailures
       mergedMasters searchWindows defaultDialect`;

@@ -52,6 +52,8 @@ export const LEVELS = [
       "textOptions",
       "pollAddresses",
       "joinPasswords",
+      "sketches",
+      "wholeVectors",
       "stagedResyncs",
       "importLocks",
       "atomicReads",

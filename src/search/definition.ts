@@ -70,7 +70,7 @@ export interface VectorField extends FieldBase {
   readonly vectorType: VectorType;
   readonly dimensions: number;
   readonly metric: "COSINE" | "IP" | "L2";
-  /** The algorithm and its tuning have no effect, because search is exact. `FT.INFO` shows them. */
+  /** `HNSW` selects sketches. Of the tuning, which `FT.INFO` shows, only `EF_RUNTIME` matters. */
   readonly algorithm: "FLAT" | "HNSW";
   readonly tuning: Readonly<Record<string, number>>;
 }

@@ -70,8 +70,10 @@ export interface VectorProbe {
 /** What decides which documents match. */
 export interface Query {
   readonly filter: QueryNode;
-  /** If set, only the `k` nearest documents that pass the filter match. */
-  readonly nearest: (VectorProbe & { readonly k: number }) | null;
+  /** If set, only the `k` nearest of the filter's documents match. `effort` is `EF_RUNTIME`. */
+  readonly nearest:
+    | (VectorProbe & { readonly k: number; readonly effort?: number | undefined })
+    | null;
 }
 
 /** An attribute of `RETURN` or `LOAD`. */
@@ -102,11 +104,13 @@ export interface ShardQuery {
   /**
    * How many of the first hits to return. With `query.nearest`, a shard returns its nearest hits
    * instead, because only the gateway knows which of them match: `count` of them if the order is by
-   * ascending distance, and otherwise all `k`.
+   * ascending distance and the search is exact, and otherwise at least `k`.
    */
   readonly count: number;
   /** How many of those hits the reply skips. */
   readonly offset?: number;
+  /** Whether `KNN` may use sketches, which needs the feature `sketches`. */
+  readonly usesSketches?: boolean | undefined;
   /** Whether the query fails with more than `count` matches, so that no hits are needed then. */
   readonly needsAll?: boolean;
   /** Null if no score is needed. */
@@ -147,12 +151,14 @@ export interface Hit {
   readonly sortKey: SortKey;
   /** The distances of the probes that have an alias. That of `nearest` is the first. */
   readonly distances: readonly (readonly [alias: string, distance: number])[];
+  /** The value by which `nearest` selects, if a sketch has raised it above the distance. */
+  readonly rank?: number | undefined;
   readonly fields: readonly (readonly [name: string, value: Uint8Array])[];
 }
 
 /** The first hits of one shard, or of all shards after merging. */
 export interface ShardHits {
-  /** The number of matches. With `query.nearest`, it is at most `k`. */
+  /** The number of matches. With `query.nearest`, merging reduces it to at most `k`. */
   readonly total: number;
   readonly hits: readonly Hit[];
   /** With `HitWindow.after`, the number of matches up to that rank. */

@@ -23,6 +23,8 @@ export type PlainCounts = readonly [documents: number, words: number, terms: [st
 const SortKeyType = { missing: 0, number: 1, text: 2 } as const;
 /** In place of the number of hits, it says that `skipped` comes first. */
 const HAS_SKIPPED = 0xffff_ffff;
+/** In the number of distances, this flag tells that a rank follows them. */
+const HAS_RANK = 2 ** 30;
 /** The work between two yields, in bytes. Each hit counts as `HIT_WORK` more. */
 const STEP_WORK = 256 * 1024;
 const HIT_WORK = 2048;
@@ -77,11 +79,12 @@ function* writeHits(
   if (skipped !== undefined) output.u32(HAS_SKIPPED).f64(skipped);
   output.u32(hits.length);
   let yieldAt = STEP_WORK;
-  for (const { key, score, sortKey, distances, fields } of hits) {
+  for (const { key, score, sortKey, distances, rank, fields } of hits) {
     output.sized(key).f64(score);
     writeSortKey(sortKey, output);
-    output.u32(distances.length);
+    output.u32(distances.length | (rank === undefined ? 0 : HAS_RANK));
     for (const [alias, distance] of distances) output.sized(alias).f64(distance);
+    if (rank !== undefined) output.f64(rank);
     output.u32(fields.length);
     for (const [name, value] of fields) {
       output.sized(name).sized(value);
@@ -130,7 +133,9 @@ export function* decodeHits(
   const skipped = first === HAS_SKIPPED ? input.f64() : undefined;
   for (let left = skipped === undefined ? first : input.u32(); left > 0; left--) {
     const [key, score, sortKey] = [input.text(), input.f64(), readSortKey(input)];
-    const distances = input.list(input.u32(), (): [string, number] => [input.text(), input.f64()]);
+    const head = input.u32();
+    const distances = input.list(head & ~HAS_RANK, () => [input.text(), input.f64()] as const);
+    const rank = head & HAS_RANK ? input.f64() : undefined;
     const fields: [string, Uint8Array][] = [];
     for (let fieldsLeft = input.u32(); fieldsLeft > 0; fieldsLeft--) {
       memory.allocate(VALUE_BYTES);
@@ -138,7 +143,7 @@ export function* decodeHits(
       if (++values % 1024 === 0) yield;
     }
     memory.allocate(HIT_BYTES + key.length);
-    hits.push({ key, score, sortKey, distances, fields });
+    hits.push({ key, score, sortKey, distances, rank, fields });
     if (++values % 1024 === 0) yield;
   }
   const facets: Facet[][] = [];

@@ -41,6 +41,7 @@ export type ShardRequest<Counts = TermCounts> =
       readonly kind: "hits";
       readonly counts: Counts | null;
       readonly window?: HitWindow | undefined;
+      readonly usesSketches?: boolean;
     } & QueryWords);
 
 /** Returns the body that {@link answerShardRequest} receives. */
@@ -88,8 +89,9 @@ export function* answerShardRequest(
   const counts = injectedBugs.searchScoresPerShard ? null : request.counts;
   const window = request.window && { ...request.window };
   if (window?.after !== undefined) window.after = rankOf(window.after);
+  const asked = { ...shardQuery, usesSketches: request.usesSketches };
   return yield* encodeHits(
-    yield* runQuery(snapshot, shardQuery, counts && countsOf(counts), source, window, memory),
+    yield* runQuery(snapshot, asked, counts && countsOf(counts), source, window, memory),
     memory,
   );
 }

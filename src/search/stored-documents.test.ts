@@ -19,6 +19,7 @@ function selected({ keyspace }: CommandTester, path: string): unknown[] {
 
 test.each<[string, unknown[]]>([
   ["numbers", numbers],
+  ["more numbers than stay in one piece", [...numbers, ...numbers, ...numbers]],
   ["short values", [...numbers, "a,b", null, [1], { a: 2 }]],
   ["a long string", [...numbers, "x".repeat(100)]],
   ["a long array", [1, numbers]],

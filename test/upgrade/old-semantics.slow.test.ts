@@ -41,6 +41,7 @@ const NOT_OBSERVABLE: Partial<Record<EntryFeature, string>> = {
   lostKeys: "It applies only to a transaction that reads a corrupt value.",
   producerPauses: "No release before it writes a pause, so their entries find none to ignore.",
   revokedLocks: "No release before it revokes a token, and no command notices a mark.",
+  wholeVectors: "It changes only how a JSON array is divided into pieces, which no command shows.",
 };
 
 interface Archive {

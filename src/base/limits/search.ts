@@ -16,6 +16,7 @@ export type SearchLimit =
   | "searchFieldsMax"
   | "searchDefinitionBytesMax"
   | "searchDimensionsMax"
+  | "searchExactRowsMax"
   | "searchVectorNumbersMax"
   | "searchDocumentBytesMax"
   | "searchSegmentRowsMax"
@@ -125,6 +126,13 @@ export const searchLimits: Record<SearchLimit, Limit> = {
     unit: "number",
     description: "Dimensions of a vector field.",
     whenExceeded: "The definition is rejected.",
+  },
+  searchExactRowsMax: {
+    value: 1_000,
+    unit: "number",
+    description: "Documents in all shards among which `KNN` on an `HNSW` field is exact.",
+    whenExceeded: "The query can miss a few of the nearest.",
+    simulatedRange: [1, 8],
   },
   searchVectorNumbersMax: {
     value: 65_536,

@@ -32,6 +32,9 @@ export class JsonBudget {
   // COMPAT(data 0.4.0)
   /** True in a log entry of release 0.4.0, which rejects some input that all others accept. */
   readonly isStrict: boolean;
+  // COMPAT(data 0.6.0)
+  /** True in a log entry of release 0.6.0 or earlier, which divides every long array. */
+  readonly dividesVectors: boolean;
   readonly #context: CommandContext | null;
   #spent = 0;
   #outputBytes = 0;
@@ -43,6 +46,8 @@ export class JsonBudget {
     this.isLegacy = entrySupports(semantics, "json") && !entrySupports(semantics, "redis8");
     this.isStrict =
       entrySupports(semantics, "redis8") && !entrySupports(semantics, "uniformChecks");
+    this.dividesVectors =
+      entrySupports(semantics, "json") && !entrySupports(semantics, "wholeVectors");
     this.#context = context;
   }
 

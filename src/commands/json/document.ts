@@ -15,7 +15,7 @@ import {
   Pieces,
   ROOT_KEY,
 } from "./pieces.ts";
-import { eachChild, isNumeric, type JsonType, typeOfText } from "./text.ts";
+import { eachChild, isNumeric, isVector, type JsonType, typeOfText } from "./text.ts";
 
 /**
  * A document with the uncommitted changes of one command.
@@ -119,6 +119,13 @@ export class JsonSlot implements Piece {
     return type;
   }
 
+  /** Whether the content is a long array of numbers, which stays one piece until it is edited. */
+  get isVector(): boolean {
+    const { content, document } = this;
+    if (content.length <= limits.jsonPieceBytesMax || document.budget.dividesVectors) return false;
+    return isVector(content);
+  }
+
   /** The children of the value, or null if it is not an array or object. */
   get container(): JsonContainer | null {
     if (this.#container !== null) return this.#container;
@@ -170,7 +177,7 @@ export class JsonSlot implements Piece {
 
   /** Updates `content` to the form to store, and queues the changes of all descendants. */
   flush(): void {
-    const isLong = this.content.length > limits.jsonPieceBytesMax;
+    const isLong = this.content.length > limits.jsonPieceBytesMax && !this.isVector;
     const container = isLong && this.isDirty ? this.container : this.#container;
     if (container === null || !(container.isChanged || (isLong && container.id === 0))) return;
     const content = container.flush();
@@ -189,6 +196,8 @@ export class JsonContainer implements JsonBranch {
   edge: number;
   /** The stored branch, or null once all children are loaded. */
   #unread: JsonBranch | null;
+  /** The elements of a vector. Reading one must not cost a slot for each of the others. */
+  readonly #numbers: string[] | null = null;
   /** The loaded children. Null marks a removed child. */
   readonly #children = new Map<ChildName, JsonSlot | null>();
   #changed: Set<ChildName> | null = null;
@@ -203,6 +212,12 @@ export class JsonContainer implements JsonBranch {
     this.edge = branch?.edge ?? 0;
     this.#unread = branch;
     if (branch !== null) return;
+    if (slot.isVector) {
+      budget.scan(slot.content.length);
+      this.#numbers = slot.content.slice(1, -1).split(",");
+      this.size = this.#numbers.length;
+      return;
+    }
     eachChild(slot.content, budget, (content, name) => {
       const order = this.size++;
       this.#cacheChild({ name: this.isArray ? order : name, order, content });
@@ -316,6 +331,8 @@ export class JsonContainer implements JsonBranch {
 
   #child(name: ChildName): JsonSlot | null {
     const known = this.#children.get(name);
+    if (known === undefined && this.#numbers !== null)
+      return this.#cacheChild({ name, order: 0, content: this.#numbers[name as number]! });
     if (known !== undefined || this.#unread === null) return known ?? null;
     const piece = this.slot.document.pieces.find(this.id, name);
     return piece === null ? null : this.#cacheChild(piece);

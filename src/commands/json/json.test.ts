@@ -234,6 +234,45 @@ describe("JSON", () => {
     expect(runJson(tester, "del", "$.*")).toMatch(/command-work-max/);
   });
 
+  it.each([
+    "get $.v[-2] $.v[3:6] $.v[?(@>398)] $.v[400]",
+    "arrlen $.v",
+    "arrindex $.v 12.5",
+    "arrappend $.v null",
+    "arrinsert $.v 2 1 2",
+    "arrinsert $.v -2 true",
+    "arrpop $.v 1",
+    "arrtrim $.v 390 395",
+    "numincrby $.v[7] 1",
+    "del $.v[0,9,399]",
+    "clear $.v",
+  ])("gives the same results for a whole and a divided vector: %s", (line) => {
+    const [name = "", ...words] = line.split(" ");
+    const text = JSON.stringify({ v: Array.from({ length: 400 }, (_, at) => at + 0.5) });
+    const [whole, divided] = [0, 1].map((older) => {
+      const tester = new CommandTester();
+      tester.context.semantics = SEMANTICS_OF.wholeVectors - older;
+      runJson(tester, "set", "$", text);
+      expect(tester.keyspace.documents.get(0).count).toBe(2 + 400 * older);
+      tester.context.semantics = SEMANTICS_OF.wholeVectors;
+      return [runJson(tester, name, ...words), runJson(tester, "get")];
+    });
+    expect(whole).toEqual(divided);
+    expect(String(whole![0])).not.toMatch(/ERR/);
+  });
+
+  it("reads one element of a vector cheaply, and divides it at its first edit", () => {
+    const tester = new CommandTester();
+    runJson(tester, "set", "$", JSON.stringify(Array(4_096).fill(1)));
+    expect(tester.keyspace.documents.get(0).count).toBe(1);
+    expect(runJson(tester, "get", "$[9]")).toBe("[1]");
+    expect(tester.context.work).toBeLessThan(200);
+    for (const _ of [1, 2]) runJson(tester, "arrappend", "$", "1");
+    expect(tester.context.work).toBeLessThan(50);
+    runJson(tester, "set", "$", JSON.stringify(Array(4_097).fill(1)));
+    expect(tester.keyspace.documents.get(0).count).toBe(4_098);
+  });
+
   it("matches a pattern with catastrophic backtracking in linear time", () => {
     const tester = new CommandTester();
     runJson(tester, "set", "$", `["${"a".repeat(2000)}!"]`);
@@ -255,14 +294,19 @@ describe("JSON", () => {
   it("stores a document as the golden bytes", () => {
     changeLimits({ jsonPieceBytesMax: 4 });
     const tester = new CommandTester();
-    runJson(tester, "set", "$", '{"a":[1,22]}');
-    const map = tester.keyspace.documents.get(0);
     const hex = (bytes: string): string => Buffer.from(bytes, "latin1").toString("hex");
-    const entries: string[] = [];
-    for (let more = map.first(); more; more = map.next()) {
-      entries.push(`${hex(map.keyFrom(0))} ${hex(map.value)}`);
-    }
-    expect(entries).toEqual([
+    const stored = (): string[] => {
+      runJson(tester, "set", "$", '{"a":[1,22]}');
+      const map = tester.keyspace.documents.get(0);
+      const entries: string[] = [];
+      for (let more = map.first(); more; more = map.next()) {
+        entries.push(`${hex(map.keyFrom(0))} ${hex(map.value)}`);
+      }
+      return entries;
+    };
+    expect(stored()).toEqual(["80 810201810181018101", "810161 805b312c32325d"]);
+    tester.context.semantics = SEMANTICS_OF.wholeVectors - 1;
+    expect(stored()).toEqual([
       "80 810301810181018101",
       "810161 80028102810280",
       "810280 31",

@@ -28,6 +28,8 @@ const TYPES_BY_START: Readonly<Record<string, JsonType>> = {
   n: "null",
 };
 const FRACTION_OR_EXPONENT = /[.eE]/;
+/** At most 4,096 numbers. This decides how replicas store a value, so it must not change. */
+const VECTOR = /^\[(?:[-+.\deE]{1,32},){0,4095}[-+.\deE]{1,32}\]$/;
 
 /** Returns the type of a value, given its compact JSON text. */
 export function typeOfText(text: string): JsonType {
@@ -37,6 +39,11 @@ export function typeOfText(text: string): JsonType {
 /** Whether a type is `integer` or `number`. */
 export function isNumeric(type: JsonType): boolean {
   return type === "integer" || type === "number";
+}
+
+/** Whether compact text is an array of numbers that is short enough to be an embedding. */
+export function isVector(text: string): boolean {
+  return VECTOR.test(text);
 }
 
 /** Decodes UTF-8 bytes, given as one character per byte, to a JavaScript string. */

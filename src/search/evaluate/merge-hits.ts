@@ -1,4 +1,5 @@
 // Defines the order of hits, and merges the hits of all shards.
+import { limits } from "../../base/limits/limits.ts";
 import type { Steps } from "../documents.ts";
 import { ascending, type Compare, merged, Meter, sorted } from "../index/stepwise.ts";
 import type { Hit, Order, Ranked, ShardHits, ShardQuery, SortKey } from "../query.ts";
@@ -36,9 +37,14 @@ export function* mergeHits(
     const skipped = all.reduce((sum, shard) => sum + (shard.skipped ?? 0), 0);
     return { total, skipped, hits: yield* merged<Hit>(lists, comparing(order), count, meter) };
   }
-  const byDistance: Compare<Hit> = (left, right) =>
-    ascending(left.distances[0]![1], right.distances[0]![1]) || ascending(left.key, right.key);
-  const matches = yield* merged(lists, byDistance, nearest.k, meter);
+  const isExact = total <= limits.searchExactRowsMax;
+  const rankOf = ({ rank, distances }: Hit): number =>
+    rank === undefined || isExact ? distances[0]![1] : rank;
+  const byRank: Compare<Hit> = (left, right) =>
+    ascending(rankOf(left), rankOf(right)) || ascending(left.key, right.key);
+  const best: (readonly Hit[])[] = [];
+  for (const list of lists) best.push(yield* sorted(list, byRank, nearest.k, meter));
+  const matches = yield* merged(best, byRank, nearest.k, meter);
   let hits = yield* sorted<Hit>(matches, comparing(order), count, meter);
   // Shards send the distance even if it has no alias.
   if (nearest.alias === null) {

@@ -8,6 +8,7 @@ import { merged, Meter, sorted } from "../index/stepwise.ts";
 import type { Hit, HitWindow, Query, Ranked, ShardHits, ShardQuery } from "../query.ts";
 import type { SortKey, TermCounts } from "../query.ts";
 import { HIT_BYTES, QueryMemory } from "../query-memory.ts";
+import { marginOf } from "../vectors/sketches.ts";
 import { nearest as nearestVectors, type ScanPart } from "../vectors/vector-scan.ts";
 import { countFacets } from "./facets.ts";
 import { loadFields } from "./load-fields.ts";
@@ -26,6 +27,7 @@ interface Candidate extends Ranked {
   readonly row: number;
   /** The distance from the probe of `nearest`. */
   readonly distance: number | null;
+  readonly rank?: number | undefined;
 }
 
 /** Estimates the memory of a candidate. */
@@ -84,7 +86,7 @@ export function* runQuery(
   let candidates =
     nearest === null
       ? yield* run.findFirst(filters, after)
-      : yield* run.findNearest(filters, nearest);
+      : yield* run.findNearest(filters, nearest, skip !== undefined);
   // Neighbors have positions only if no other shard has any, and only then does a window skip.
   if (nearest !== null && skip !== undefined) {
     candidates = yield* sorted<Candidate>(candidates, comparing(shardQuery.order), count, meter);
@@ -163,25 +165,27 @@ class QueryRun {
   *findNearest(
     filters: readonly SegmentFilter[],
     probe: NonNullable<Query["nearest"]>,
+    hasAllRows: boolean,
   ): Steps<readonly Candidate[]> {
-    const { query, order, count } = this.#request;
+    const { query, order, count, usesSketches } = this.#request;
     const parts: (ScanPart & { filter: SegmentFilter })[] = [];
     for (const filter of filters) {
       const rows = yield* filter.match(query.filter, filter.terms.view.rows);
       const part = yield* filter.vectorPart(probe.field, rows);
       if (part === null) continue;
       parts.push({ ...part, filter });
-      this.total = Math.min(probe.k, this.total + countRows(part.rows));
+      this.total += countRows(part.rows);
     }
     const isByDistance = order.by === "distance" && order.alias === probe.alias;
-    const k = Math.min(
-      this.total,
-      count === 0 || (isByDistance && !order.isDescending) ? count : probe.k,
-    );
+    const field = this.#snapshot.definition.fields[probe.field] as VectorField;
+    const margin = usesSketches === true ? marginOf(field, probe.vector, probe.effort) : null;
+    // With sketches, a smaller `k` can select other rows, so that pages would disagree.
+    const needsOnlyCount = count === 0 || (isByDistance && !order.isDescending && margin === null);
+    const k = Math.min(this.total, probe.k, needsOnlyCount ? count : Infinity);
     if (k === 0) return [];
     this.#memory.allocate(k * HIT_BYTES);
-    const field = this.#snapshot.definition.fields[probe.field] as VectorField;
-    const neighbors = yield* nearestVectors(field, probe.vector, k, parts, this.#documents);
+    const target = { field, vector: probe.vector, k, margin, hasAllRows };
+    const neighbors = yield* nearestVectors(target, parts, this.#documents);
     const chosen = new Map<number, RowSet>();
     for (const { part, row } of neighbors) {
       if (!chosen.has(part)) chosen.set(part, new Uint32Array(parts[part]!.rows.length));
@@ -191,20 +195,24 @@ class QueryRun {
     for (const [part, rows] of chosen)
       scores.set(part, yield* this.#score(parts[part]!.filter, rows));
     const candidates: Candidate[] = [];
-    for (const { part, row, key, distance } of neighbors) {
+    for (const { part, row, key, distance, rank } of neighbors) {
       const { filter } = parts[part]!;
       const sortKey = this.#sortsByDocument
         ? yield* this.#readSortKey(key)
         : this.#sortKeyOf(filter, row, isByDistance ? distance : null);
       const score = this.#scoreOf(scores.get(part)!, row);
-      candidates.push({ key, score, sortKey, filter, row, distance });
+      const raised = rank === distance ? undefined : rank;
+      candidates.push({ key, score, sortKey, filter, row, distance, rank: raised });
       this.#memory.allocate(bytesOf(candidates.at(-1)!));
       if (this.#meter.spend(60)) yield;
     }
     return candidates;
   }
 
-  *load({ key, score, sortKey, filter, row, distance }: Candidate, hasFields: boolean): Steps<Hit> {
+  *load(
+    { key, score, sortKey, filter, row, distance, rank }: Candidate,
+    hasFields: boolean,
+  ): Steps<Hit> {
     const request = this.#request;
     const distances: [string, number][] = [];
     for (const [alias, byRow] of filter.distances) {
@@ -217,7 +225,7 @@ class QueryRun {
     const fields = isLoaded
       ? yield* loadFields(request, yield* this.#documents.load(key, true), this.#meter)
       : [];
-    return { key, score, sortKey, distances, fields };
+    return { key, score, sortKey, distances, rank, fields };
   }
 
   *#score(filter: SegmentFilter, rows: RowSet): Steps<SegmentScores | null> {

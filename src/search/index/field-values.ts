@@ -9,7 +9,7 @@ import { parseDouble } from "../../commands/sorting/parse-double.ts";
 import type { Field, IndexDefinition, VectorField } from "../definition.ts";
 import { SearchError, type Steps, type StoredDocument } from "../documents.ts";
 import { foldCase } from "../text/words.ts";
-import { vectorsOf } from "../vectors/vector-values.ts";
+import { type Vector, vectorsOf } from "../vectors/vector-values.ts";
 import type { Meter } from "./stepwise.ts";
 
 const QUOTE = 0x22;
@@ -37,7 +37,7 @@ export interface FieldValues {
   readonly texts: Uint8Array[];
   /** A position is a longitude and a latitude. */
   readonly numbers: number[];
-  vectors: readonly Float64Array[];
+  vectors: readonly Vector[];
   /** What the field adds to the size that `searchDocumentBytesMax` limits. */
   bytes: number;
   /** Why a value was left out. */

@@ -12,9 +12,10 @@ const definition = parseDefinition(
   `ON JSON STOPWORDS 2 the of SCHEMA $.title AS title TEXT WEIGHT 1.7 SORTABLE
   $.body AS body TEXT WEIGHT 0.3 $.plain AS plain TEXT NOSTEM $.tags[*] AS tags TAG INDEXMISSING
   $.size AS size NUMERIC INDEXMISSING $.place AS place GEO
-  $.vector AS vector VECTOR FLAT 6 TYPE FLOAT32 DIM 2 DISTANCE_METRIC L2`.split(/\s+/),
+  $.vector AS vector VECTOR FLAT 6 TYPE FLOAT32 DIM 2 DISTANCE_METRIC L2
+  $.long AS long VECTOR HNSW 6 TYPE FLOAT32 DIM 65 DISTANCE_METRIC L2`.split(/\s+/),
 );
-const [TAGS, SIZE, PLACE, VECTOR] = [3, 4, 5, 6];
+const [TAGS, SIZE, PLACE, VECTOR, LONG] = [3, 4, 5, 6, 7];
 const WORDS = "run runs Running runner cat cats cart the of dog dogs a1 walk walked".split(" ");
 const MATCHES = ["exact", "prefix", "suffix", "infix", "wildcard"] as const;
 const SCORERS = [
@@ -40,6 +41,7 @@ class Dice {
   pick = <Item>(items: readonly Item[]): Item => items[this.below(items.length)]!;
   some = <Item>(max: number, make: () => Item): Item[] =>
     Array.from({ length: 1 + this.below(max) }, make);
+  long = (): number[] => Array.from({ length: 65 }, () => this.below(5) - 2);
   key = (): string => `k${this.below(80)}`;
 
   document(): Values {
@@ -53,6 +55,7 @@ class Dice {
       size: below(15) === 0 ? "large" : flip() ? below(9) : some(3, () => below(9)),
       place: some(2, () => `${below(9)},0`),
       vector: [below(5), below(5)],
+      long: this.long(),
     };
     return Object.fromEntries(Object.entries(values).filter(() => below(5) > 0));
   }
@@ -112,6 +115,7 @@ class Dice {
   }
 
   probe(): { field: number; vector: Float64Array } {
+    if (this.flip()) return { field: LONG, vector: Float64Array.from(this.long()) };
     return { field: VECTOR, vector: Float64Array.of(this.below(5), this.below(5)) };
   }
 
@@ -129,6 +133,7 @@ class Dice {
     return {
       query: { filter: this.node(3), nearest },
       order,
+      usesSketches: true,
       count: pick([0, 3, 10, 99]),
       ...rest,
     };
@@ -202,7 +207,7 @@ test.each([4, 5, 33, 70, 65_536])("segments of %i rows answer like a full scan",
     );
 
     // The snapshots must not see these changes.
-    changeLimits({ searchSegmentRowsMax: rows });
+    changeLimits({ searchSegmentRowsMax: rows, searchExactRowsMax: dice.pick([0, 15, 30]) });
     for (let done = 0; done < 90; done++) history.change(dice);
     for (let done = 0; done < 25; done++) {
       const request = dice.request();

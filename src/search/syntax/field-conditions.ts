@@ -17,14 +17,8 @@ const METERS = new Map([
 const TAG_PARTS = new Set<Token["kind"]>(["word", "quoted", "parameter", "end"]);
 const ESCAPE = "In a tag, put a backslash before punctuation";
 const LATITUDE_MAX = 85.05112878;
-/** These trade accuracy for speed in Redis. They have no effect, because search is exact. */
-const VECTOR_TUNING = new Set([
-  "EF_RUNTIME",
-  "EPSILON",
-  "BATCH_SIZE",
-  "HYBRID_POLICY",
-  "SHARD_K_RATIO",
-]);
+/** These trade accuracy for speed in Redis, and have no effect here. */
+const VECTOR_TUNING = new Set(["EPSILON", "BATCH_SIZE", "HYBRID_POLICY", "SHARD_K_RATIO"]);
 
 /** What `=>{...}` sets. */
 export interface Attributes {
@@ -32,6 +26,7 @@ export interface Attributes {
   slop?: number;
   isOrdered?: boolean;
   alias?: string;
+  effort?: number;
 }
 
 /** Returns the error for an empty value in a field that does not index such values. */
@@ -121,7 +116,7 @@ export function readVector(tokens: QueryTokens, field: VectorField): Float64Arra
   if (tokens.peek().kind !== "parameter") throw syntaxError(tokens.peek());
   const bytes = Buffer.from(tokens.value(), "latin1");
   const vector = vectorOfBytes(field, bytes);
-  if (vector !== null) return vector;
+  if (vector !== null) return new Float64Array(vector);
   const size = (field.dimensions * Number(/\d+/.exec(field.vectorType)![0])) / 8;
   const problem =
     size === bytes.length
@@ -140,20 +135,21 @@ export function readNeighborCount(tokens: QueryTokens): number {
   throw new SearchError(`ERR KNN can return at most ${limits.searchResultsMax} documents`);
 }
 
-/** Reads the options of `KNN` up to `]`, and returns the name after `AS`. */
-export function readNeighborOptions(tokens: QueryTokens): string | undefined {
-  let alias: string | undefined;
+/** Reads the options of `KNN` up to `]`. */
+export function readNeighborOptions(tokens: QueryTokens): Attributes {
+  const options: Attributes = {};
   while (!tokens.accept("]")) {
-    const name = keywordOf(tokens.expect("word").text);
-    const value = tokens.value();
-    if (name === "AS" || name === "YIELD_DISTANCE_AS") alias = value;
+    const token = tokens.expect("word");
+    const [name, value] = [keywordOf(token.text), tokens.value()];
+    if (name === "AS" || name === "YIELD_DISTANCE_AS") options.alias = value;
+    else if (name === "EF_RUNTIME") setAttribute(options, token, value, true);
     else if (!VECTOR_TUNING.has(name)) {
       throw new SearchError(
         `Error parsing vector similarity parameters: Invalid option ${shown(name)}`,
       );
     }
   }
-  return alias;
+  return options;
 }
 
 /** Reads `=>{...}` if it follows. */
@@ -184,6 +180,9 @@ function setAttribute(into: Attributes, token: Token, value: string, isVector: b
     const isSet = /^(?:true|1)$/i.test(value);
     if (name === "INORDER") into.isOrdered = isSet;
     else if (isSet) throw unsupported("$phonetic");
+  } else if (isVector && name === "EF_RUNTIME") {
+    isValid = number >= 0 && Number.isInteger(number);
+    into.effort = number;
   } else if (isVector && name === "YIELD_DISTANCE_AS") into.alias = value;
   else if (!isVector || !VECTOR_TUNING.has(name)) {
     throw new SearchError(`Invalid attribute ${shown(token.text)}`);

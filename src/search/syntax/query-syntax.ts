@@ -136,11 +136,12 @@ class QueryParser {
     const [field, definition] = this.#vectorField(tokens.expect("field"));
     const vector = readVector(tokens, definition);
     const named = readNeighborOptions(tokens);
-    const yielded = readAttributes(tokens, true)?.alias;
-    if (named !== undefined && yielded !== undefined) {
+    const yielded = readAttributes(tokens, true) ?? {};
+    if (named.alias !== undefined && yielded.alias !== undefined) {
       throw new SearchError("Distance field was specified twice for vector query");
     }
-    return { k, field, vector, alias: named ?? yielded ?? `__${definition.name}_score` };
+    const { alias = `__${definition.name}_score`, effort } = { ...named, ...yielded };
+    return { k, field, vector, alias, effort };
   }
 
   #expression(above: number): Clause {

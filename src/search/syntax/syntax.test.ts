@@ -153,7 +153,8 @@ describe("queries", () => {
   ])("%s finds neighbors", (text, filter, alias) => {
     const query = parse(text);
     expect(show(query.filter)).toBe(filter);
-    expect(query.nearest).toEqual({ k: 2, field: 6, vector: Float64Array.of(1, 2), alias });
+    const [vector, effort] = [Float64Array.of(1, 2), /ef_runtime/i.test(text) ? 9 : undefined];
+    expect(query.nearest).toEqual({ k: 2, field: 6, vector, alias, effort });
     expect(() => parse(text, 1)).toThrow("Syntax error");
   });
 
@@ -191,6 +192,7 @@ describe("queries", () => {
     ["x=>{$size: 1}", "Invalid attribute size"],
     ["*=>[KNN 1 @v $odd]", "blob size (1) does not match index's expected size (8)"],
     ["*=>[KNN 1000001 @v $blob]", "at most 1000000"],
+    ["*=>[KNN 1 @v $blob EF_RUNTIME many]", "Invalid value (many) for `EF_RUNTIME`"],
     ["*=>[KNN 1 @v $blob AS n]", "Property `n` already exists in schema"],
   ])("%s is rejected", (text, message) => {
     expect(() => parse(text)).toThrow(message);

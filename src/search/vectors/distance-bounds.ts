@@ -1,7 +1,8 @@
 // Bounds the distances between a query and the vectors of a block, without reading the originals.
 // docs/internals/search.md derives the bounds.
 import type { VectorField } from "../definition.ts";
-import { sharedKernel, WINDOW_VECTORS } from "./kernel.ts";
+import { sharedKernel, WINDOW_BYTES } from "./kernel.ts";
+import { prefetch, selectedEntries, selectedFloors } from "./selection.ts";
 import {
   CODE_MAX,
   ERROR,
@@ -12,11 +13,10 @@ import {
   strideOf,
   type VectorBlock,
 } from "./vector-column.ts";
+import type { Vector } from "./vector-values.ts";
 
 /** Covers the relative rounding errors here and in `distanceOf`, which are below 1e-11. */
 const SLACK = 1e-9;
-/** The position in its block of each vector in the kernel's window. */
-const entries = new Uint16Array(WINDOW_VECTORS);
 
 /** Receives the rows that a scan cannot rule out. */
 export interface BoundsSink {
@@ -31,22 +31,47 @@ export class DistanceBounds {
   readonly #codes: Int16Array;
   readonly #measures = new Float64Array(MEASURES);
 
-  constructor(field: VectorField, vector: Float64Array) {
+  constructor(field: VectorField, vector: Vector) {
     this.#metric = field.metric;
     this.#codes = new Int16Array(strideOf(field.dimensions));
     const max = Math.min(0x7fff, Math.floor(0x7fff_ffff / CODE_MAX / field.dimensions));
     quantize(vector, max, { codes: this.#codes, measures: this.#measures }, 0);
   }
 
-  /** Reports each vector of a row in the bitset whose distance may be within the sink's limit. */
-  scan(block: VectorBlock, wanted: Uint32Array, sink: BoundsSink): void {
+  /**
+   * Reports those of the `count` selected vectors whose distances may be within the sink's limit.
+   * With `hasFloors`, it reports the bounds of their ranks.
+   */
+  scan(block: VectorBlock, count: number, hasFloors: boolean, sink: BoundsSink): void {
+    const batch = Math.floor(WINDOW_BYTES / this.#codes.length);
+    if (2 * count < block.count) prefetch(block.codes, this.#codes.length, count);
+    for (let from = 0; from < count; from += batch) {
+      this.#multiply(block, from, Math.min(count, from + batch));
+      this.#report(block, from, Math.min(count, from + batch), hasFloors, sink);
+    }
+  }
+
+  #multiply({ codes }: VectorBlock, from: number, to: number): void {
     const stride = this.#codes.length;
     const kernel = sharedKernel();
-    const count = gather(block, wanted, stride, kernel.window);
-    if (count === 0) return;
+    for (let start = from, end = from + 1; start < to; start = end++) {
+      const first = selectedEntries[start]!;
+      while (end < to && selectedEntries[end] === first + end - start) end++;
+      const run = codes.subarray(first * stride, (first + end - start) * stride);
+      kernel.window.set(run, (start - from) * stride);
+    }
     kernel.query.set(this.#codes);
-    kernel.multiply(count, stride);
-    const { products } = kernel;
+    kernel.multiply(to - from, stride);
+  }
+
+  #report(
+    block: VectorBlock,
+    from: number,
+    to: number,
+    hasFloors: boolean,
+    sink: BoundsSink,
+  ): void {
+    const products = sharedKernel().results;
     const { rows, measures } = block;
     const metric = this.#metric;
     const step = this.#measures[STEP]!;
@@ -55,9 +80,9 @@ export class DistanceBounds {
     // The cosine with a zero query is exactly 0.
     const errorFactor = step === 0 ? 0 : 1 + error;
     const errorBase = step === 0 ? 0 : error + SLACK;
-    for (let at = 0; at < count; at++) {
-      const entry = entries[at]!;
-      let middle = products[at]! * step * measures[entry * MEASURES + STEP]!;
+    for (let at = from; at < to; at++) {
+      const entry = selectedEntries[at]!;
+      let middle = products[at - from]! * step * measures[entry * MEASURES + STEP]!;
       let margin = measures[entry * MEASURES + ERROR]! * errorFactor + errorBase;
       let base = 1;
       if (metric !== "COSINE") {
@@ -72,30 +97,10 @@ export class DistanceBounds {
       }
       const lower = base - (middle + margin);
       if (lower > sink.limit) continue;
-      if (Number.isNaN(lower)) sink.add(rows[entry]!, -Infinity, Infinity);
-      else sink.add(rows[entry]!, lower, base - (middle - margin));
+      const floor = hasFloors ? selectedFloors[at]! : -Infinity;
+      if (Number.isNaN(lower)) sink.add(rows[entry]!, floor, Infinity);
+      else
+        sink.add(rows[entry]!, Math.max(floor, lower), Math.max(floor, base - (middle - margin)));
     }
   }
-}
-
-/** Copies the vectors of the wanted rows into the window, and returns their number. */
-function gather(
-  block: VectorBlock,
-  wanted: Uint32Array,
-  stride: number,
-  window: Int8Array,
-): number {
-  const { rows, codes, count } = block;
-  let gathered = 0;
-  for (let entry = 0; entry < count; entry++) {
-    const start = entry;
-    for (; entry < count; entry++) {
-      const row = rows[entry]!;
-      if (row >>> 5 >= wanted.length || (wanted[row >>> 5]! & (1 << row)) === 0) break;
-      entries[gathered++] = entry;
-    }
-    if (entry === start) continue;
-    window.set(codes.subarray(start * stride, entry * stride), (gathered - entry + start) * stride);
-  }
-  return gathered;
 }

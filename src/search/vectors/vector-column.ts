@@ -1,25 +1,36 @@
 // The vectors of one field in one segment, rounded to a byte per dimension. Each has the length of
-// its rounding error, from which a scan bounds its distance.
+// its rounding error, from which a scan bounds its distance, and can have a sketch.
 import type { VectorField } from "../definition.ts";
-import { WINDOW_BYTES, WINDOW_VECTORS } from "./kernel.ts";
-import { largestOf } from "./vector-values.ts";
+import { SKETCH_WORDS, sharedKernel, WINDOW_VECTORS } from "./kernel.ts";
+import { largestOf, lengthOf, scaledToOne, type Vector } from "./vector-values.ts";
 
 export const CODE_MAX = 127;
 /** The positions of the measures of a rounded vector. Its direction is about `codes * step`. */
 export const STEP = 0;
 /** The distance between that and the true direction, whose length is 1. */
 export const ERROR = 1;
-/** The length of the original. It is NaN if its square could overflow or lose precision. */
+/** What `lengthOf` returns for the original. */
 export const LENGTH = 2;
 export const MEASURES = 3;
 
-const LENGTH_MIN = 1e-150;
-const LENGTH_MAX = 1e150;
-const BLOCK_OVERHEAD_BYTES = 600;
+/** A scan does not pause within a block. */
+const BLOCK_BYTES_MAX = 2 * 1024 * 1024;
+const BLOCK_OVERHEAD_BYTES = 800;
+
+/** Whether a field has sketches. They pay only if they are smaller than the rounded vectors. */
+export function hasSketches({ algorithm, dimensions }: VectorField): boolean {
+  return algorithm === "HNSW" && dimensions > 4 * SKETCH_WORDS;
+}
+
+/** Returns the sketch of a vector, which is valid until the kernel is used again. */
+export function sketchOf(vector: Vector, length: number): Int32Array {
+  // The kernel computes with 32-bit floats.
+  return sharedKernel().sketchOf(length > 1e-20 && length < 1e20 ? vector : scaledToOne(vector));
+}
 
 /** Rounds a vector to integers of at most `max`, and stores them and its measures as `entry`. */
 export function quantize(
-  vector: Float64Array,
+  vector: Vector,
   max: number,
   { codes, measures }: { readonly codes: Int8Array | Int16Array; readonly measures: Float64Array },
   entry: number,
@@ -37,10 +48,9 @@ export function quantize(
     squares += scaled * scaled;
     errors += (scaled - code) * (scaled - code);
   }
-  const length = (Math.sqrt(squares) / max) * largest;
   measures[entry * MEASURES + STEP] = 1 / Math.sqrt(squares);
   measures[entry * MEASURES + ERROR] = Math.sqrt(errors / squares);
-  measures[entry * MEASURES + LENGTH] = length > LENGTH_MIN && length < LENGTH_MAX ? length : NaN;
+  measures[entry * MEASURES + LENGTH] = lengthOf(vector);
 }
 
 /** Returns the number of codes of a vector, with the zeros that the kernel needs as padding. */
@@ -48,33 +58,39 @@ export function strideOf(dimensions: number): number {
   return Math.ceil(dimensions / 16) * 16;
 }
 
-/** Consecutive vectors that fit into the kernel's window. */
+/** Consecutive vectors, whose sketches fit into the kernel's window. */
 export interface VectorBlock {
   count: number;
   readonly rows: Uint32Array;
   readonly codes: Int8Array;
   readonly measures: Float64Array;
+  readonly sketches: Int32Array;
+  /** The range of the lengths. */
+  shortest: number;
+  longest: number;
 }
 
 /** Only the last block ever changes, and it keeps its vectors, so a scan can pause. */
 export class VectorColumn {
   readonly blocks: VectorBlock[] = [];
   readonly #stride: number;
+  readonly #sketchWords: number;
   readonly #blockVectors: number;
   #capacity = 0;
 
   constructor(field: VectorField) {
     this.#stride = strideOf(field.dimensions);
-    this.#blockVectors = Math.min(WINDOW_VECTORS, Math.floor(WINDOW_BYTES / this.#stride));
+    this.#sketchWords = hasSketches(field) ? SKETCH_WORDS : 0;
+    this.#blockVectors = Math.min(WINDOW_VECTORS, Math.floor(BLOCK_BYTES_MAX / this.#stride));
   }
 
   get bytes(): number {
-    const vectorBytes = this.#stride + 4 + 8 * MEASURES;
+    const vectorBytes = this.#stride + 4 + 8 * MEASURES + 4 * this.#sketchWords;
     return this.#capacity * vectorBytes + this.blocks.length * BLOCK_OVERHEAD_BYTES;
   }
 
   /** Rows must not decrease. A row can have several vectors. */
-  append(row: number, vector: Float64Array): void {
+  append(row: number, vector: Vector): void {
     let block = this.blocks.at(-1);
     if (block === undefined || block.count === this.#blockVectors) {
       block = this.#addBlock(block === undefined ? 1 : this.#blockVectors);
@@ -82,6 +98,11 @@ export class VectorColumn {
       block = this.#resizeLast(Math.min(2 * block.count, this.#blockVectors));
     }
     quantize(vector, CODE_MAX, block, block.count);
+    const length = block.measures[block.count * MEASURES + LENGTH]!;
+    block.shortest = Math.min(block.shortest, length);
+    block.longest = Math.max(block.longest, length);
+    if (this.#sketchWords > 0)
+      block.sketches.set(sketchOf(vector, length), block.count * SKETCH_WORDS);
     block.rows[block.count++] = row;
   }
 
@@ -97,6 +118,9 @@ export class VectorColumn {
       rows: new Uint32Array(capacity),
       codes: new Int8Array(capacity * this.#stride),
       measures: new Float64Array(capacity * MEASURES),
+      sketches: new Int32Array(capacity * this.#sketchWords),
+      shortest: Infinity,
+      longest: 0,
     };
     this.blocks.push(block);
     this.#capacity += capacity;
@@ -104,10 +128,11 @@ export class VectorColumn {
   }
 
   #resizeLast(capacity: number): VectorBlock {
-    const { count, rows, codes, measures } = this.blocks.pop()!;
+    const { count, rows, codes, measures, sketches, shortest, longest } = this.blocks.pop()!;
     this.#capacity -= rows.length;
     const block = this.#addBlock(capacity);
-    block.count = count;
+    Object.assign(block, { count, shortest, longest });
+    block.sketches.set(sketches.subarray(0, count * this.#sketchWords));
     block.rows.set(rows.subarray(0, count));
     block.codes.set(codes.subarray(0, count * this.#stride));
     block.measures.set(measures.subarray(0, count * MEASURES));

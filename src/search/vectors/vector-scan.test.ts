@@ -1,14 +1,16 @@
 // Compares vector search with a plain scan on seeded hostile data, and counts the documents that it
 // reads on ordinary data.
-import { describe, expect, test } from "vitest";
+import { afterEach, describe, expect, test } from "vitest";
+import { changeLimits, limits } from "../../base/limits/limits.ts";
 import { SimRandom } from "../../platform/simulated/sim-random.ts";
 import type { VectorField } from "../definition.ts";
 import type { DocumentSource, Steps, StoredDocument } from "../documents.ts";
 import { Kernel } from "./kernel.ts";
+import { marginOf, SketchProbe } from "./sketches.ts";
 import { hashDocument, jsonDocument, vectorField } from "./testing/fields.ts";
 import { VectorColumn } from "./vector-column.ts";
 import { nearest, type Neighbor, type ScanPart, within } from "./vector-scan.ts";
-import { distanceOf, vectorsOf } from "./vector-values.ts";
+import { distanceOf, type Vector, vectorsOf } from "./vector-values.ts";
 
 const METRICS = ["COSINE", "IP", "L2"] as const;
 const MAGNITUDES = {
@@ -33,7 +35,7 @@ class Dice {
 class Collection implements DocumentSource {
   readonly parts: (ScanPart & { keys: string[] })[];
   readonly #documents = new Map<string, StoredDocument>();
-  readonly #wanted: (Omit<Neighbor, "distance"> & { vectors: Float64Array[] })[] = [];
+  readonly #wanted: (Omit<Neighbor, "distance" | "rank"> & { vectors: Vector[] })[] = [];
   readonly field: VectorField;
   reads = 0;
 
@@ -63,18 +65,28 @@ class Collection implements DocumentSource {
     return this.#documents.get(key)!;
   }
 
-  plainScan(query: Float64Array): Neighbor[] {
+  plainScan(query: Vector, margin: number | null = null): Neighbor[] {
+    const probe = margin === null ? null : new SketchProbe(this.field, query, margin);
     const all = this.#wanted.map(({ part, row, key, vectors }) => {
       const distances = vectors.map((vector) => distanceOf(this.field, query, vector));
-      return { part, row, key, distance: Math.min(...distances) };
+      const ranks = distances.map((each, at) => probe?.rankOf(vectors[at]!, each) ?? each);
+      return { part, row, key, distance: Math.min(...distances), rank: Math.min(...ranks) };
     });
-    return all.sort((a, b) => a.distance - b.distance || (a.key < b.key ? -1 : 1));
+    return all.sort((a, b) => a.rank - b.rank || (a.key < b.key ? -1 : 1));
   }
 
-  nearest(query: Float64Array, k: number): Neighbor[] {
-    return finish(nearest(this.field, query, k, this.parts, this));
+  search(vector: Vector, k: number, margin: number | null = null): Steps<Neighbor[]> {
+    return nearest({ field: this.field, vector, k, margin, hasAllRows: true }, this.parts, this);
+  }
+
+  nearest(query: Vector, k: number, margin: number | null = null): Neighbor[] {
+    return finish(this.search(query, k, margin));
   }
 }
+
+const sketched = (field: VectorField): VectorField => ({ ...field, algorithm: "HNSW" });
+
+afterEach(() => changeLimits({}));
 
 function finish<Result>(steps: Steps<Result>): Result {
   for (;;) {
@@ -110,7 +122,7 @@ function hostileVectors(dice: Dice, { dimensions, vectorType }: VectorField): ()
 function ordinary(metric: VectorField["metric"], rows: number, dimensions: number) {
   const dice = new Dice(1);
   const next = (): Float32Array => new Float32Array(dimensions).map(dice.signed);
-  const collection = new Collection(vectorField(dimensions, "FLOAT32", metric), 1, rows);
+  const collection = new Collection(sketched(vectorField(dimensions, "FLOAT32", metric)), 1, rows);
   const add = (): void => {
     const key = `${collection.parts[0]!.keys.length}`;
     collection.add(0, key, hashDocument(new Uint8Array(next().buffer)));
@@ -142,16 +154,72 @@ describe.each(METRICS)("%s", (metric) => {
     }
   });
 
+  test.each(["FLOAT64", "FLOAT32", "INT8"] as const)(
+    "finds the best ranks of hostile %s",
+    (type) => {
+      changeLimits({ searchExactRowsMax: 0 });
+      for (let seed = 1; seed <= (type === "FLOAT64" ? 20 : 4); seed++) {
+        const dice = new Dice(seed);
+        const field = sketched(vectorField(65, type, metric));
+        const [next, collection] = [hostileVectors(dice, field), new Collection(field, 8, 60)];
+        for (let at = 0; at < 60; at++) {
+          const document = jsonDocument(...Array.from({ length: dice.pick([0, 1, 1, 3]) }, next));
+          collection.add(dice.below(8), `${dice.below(100)}:${at}`, document, dice.below(4) > 0);
+        }
+        for (let count = 0; count < 8; count++) {
+          const [query, k] = [
+            vectorsOf(field, jsonDocument(next()))![0]!,
+            dice.pick([1, 3, 10, 99]),
+          ];
+          const margin = marginOf(field, query, dice.pick([10, 100]));
+          const expected = collection.plainScan(query, margin).slice(0, k);
+          expect(collection.nearest(query, k, margin), `seed ${seed}`).toEqual(expected);
+        }
+      }
+    },
+  );
+
+  test("finds nearly all neighbors by sketches, with any share of wanted rows", () => {
+    changeLimits({ searchExactRowsMax: 0 });
+    const dice = new Dice(2);
+    const collection = new Collection(sketched(vectorField(80, "FLOAT32", metric)), 1, 4_000);
+    const next = (size = 1 + dice.signed() / 8): Float32Array =>
+      new Float32Array(80).map(() => dice.signed() * size);
+    for (let row = 0; row < 4_000; row++) {
+      const isWanted = dice.below(row < 2_048 ? 2 : 20) === 0;
+      collection.add(0, `${row}`, hashDocument(new Uint8Array(next().buffer)), isWanted);
+    }
+    const found = [0, 0];
+    for (let count = 0; count < 10; count++) {
+      const query = next();
+      const exact = new Set(collection.nearest(query, 20).map(({ key }) => key));
+      const answers = [1.5, 3].map((margin) => collection.nearest(query, 20, margin));
+      expect(answers[0]).toEqual(collection.plainScan(query, 1.5).slice(0, 20));
+      for (const at of [0, 1])
+        found[at]! += answers[at]!.filter(({ key }) => exact.has(key)).length;
+    }
+    expect(found[0]).toBeGreaterThanOrEqual(190);
+    expect(found[1]).toBe(200);
+  });
+
   test("does not overflow with the most dimensions, and finds rows that span blocks", () => {
-    const field = vectorField(8_192, "INT8", metric);
-    const collection = new Collection(field, 1, 8);
-    const vectorOf = (ones: number): number[] => new Array(8_192).fill(-1).fill(1, 0, ones);
+    const size = limits.searchDimensionsMax;
+    const field = sketched(vectorField(size, "INT8", metric));
+    const collection = new Collection(field, 1, 256);
+    const vectorOf = (ones: number): number[] => new Array(size).fill(-1).fill(1, 0, ones);
+    const far = hashDocument(new Uint8Array(size).fill(255));
+    for (let row = 0; row < 239; row++) collection.add(0, `far${row}`, far, false);
     for (let row = 0; row < 8; row++) {
-      const vectors = [row, 8_192 - 100 * Math.abs(row - 5), 8_000 - 100 * row].map(vectorOf);
+      const vectors = [row, size - 100 * Math.abs(row - 5), 8_000 - 100 * row].map(vectorOf);
       collection.add(0, `${row}`, jsonDocument(...vectors));
     }
-    const query = Float64Array.from(vectorOf(8_192));
-    expect(collection.nearest(query, 3)).toEqual(collection.plainScan(query).slice(0, 3));
+    expect(collection.parts[0]!.column.blocks).toHaveLength(2);
+    changeLimits({ searchExactRowsMax: 0 });
+    const query = Float64Array.from(vectorOf(size));
+    for (const margin of [null, 1.5]) {
+      const expected = collection.plainScan(query, margin).slice(0, 3);
+      expect(collection.nearest(query, 3, margin)).toEqual(expected);
+    }
   });
 
   test("reads few originals of ordinary vectors", () => {
@@ -161,7 +229,7 @@ describe.each(METRICS)("%s", (metric) => {
       expect(collection.nearest(query, 10)).toEqual(collection.plainScan(query).slice(0, 10));
     }
     expect(collection.reads / 5).toBeLessThan(20);
-    expect(collection.parts[0]!.column.bytes / 3_000).toBeLessThan(384 * 1.15);
+    expect(collection.parts[0]!.column.bytes / 3_000).toBeLessThan(384 * 1.15 + 64);
   });
 });
 
@@ -175,7 +243,7 @@ test("a zero query needs no originals for its cosines", () => {
 test("a paused scan is unaffected by other scans and by new rows", () => {
   const { collection, nextQuery } = ordinary("L2", 20_000, 4);
   const query = nextQuery();
-  const steps = nearest(collection.field, query, 5, collection.parts, collection);
+  const steps = collection.search(query, 5);
   expect([steps.next().done, collection.reads]).toEqual([false, 0]);
   collection.nearest(nextQuery(), 5);
   const { column } = collection.parts[0]!;
@@ -190,8 +258,45 @@ test("the kernel computes the same products without SIMD", () => {
     kernel.window.set(Array.from({ length: 48 * 20 }, () => dice.signed() * 127));
     kernel.query.set(Array.from({ length: 48 }, () => dice.signed() * 32_767));
     kernel.multiply(20, 48);
-    return Array.from(kernel.products.subarray(0, 20));
+    return Array.from(kernel.results.subarray(0, 20));
   });
   expect(simd).toEqual(plain);
   expect(simd).not.toContain(0);
+});
+
+test.each([65, 512, 1_536])("sketches of %i dimensions are the same without SIMD", (size) => {
+  const [simd, plain] = [true, false].map((allowsSimd) => {
+    const [kernel, dice] = [new Kernel(allowsSimd), new Dice(1)];
+    const sketches = Array.from({ length: 20 }, () => [
+      ...kernel.sketchOf(Array.from({ length: size }, dice.signed)),
+    ]);
+    kernel.words.set(sketches.flat());
+    return [sketches, [...kernel.results.subarray(0, kernel.compare(20, 256))]];
+  });
+  expect(simd).toEqual(plain);
+  expect(simd![1]!.at(-1)).toBe(19 << 16);
+});
+
+test("ranks are the same in every release", () => {
+  const field = sketched(vectorField(100));
+  const vectorOf = (step: number): Vector => new Float32Array(100).map((_, at) => (at * step) % 7);
+  const probe = new SketchProbe(field, vectorOf(1), 1.5);
+  expect([2, 3, 6].map((step) => probe.rankOf(vectorOf(step), 0))).toMatchInlineSnapshot(`
+    [
+      0.11719920930805061,
+      0.1428534790797824,
+      0.30258661878379933,
+    ]
+  `);
+});
+
+test("`EF_RUNTIME` widens the margin, until the search is exact", () => {
+  const [field, query] = [sketched(vectorField(65)), new Float32Array(65).fill(1)];
+  const margins = [undefined, 0, 19, 20, 999, 1_000].map((each) => marginOf(field, query, each));
+  expect(margins).toEqual([1.5, 1.5, 1.5, 1.75, 3, null]);
+  const tuned = { ...field, tuning: { EF_RUNTIME: 40 } };
+  expect([marginOf(tuned, query), marginOf(tuned, query, 10)]).toEqual([2, 1.5]);
+  for (const exact of [vectorField(65), sketched(vectorField(64))])
+    expect(marginOf(exact, query)).toBeNull();
+  expect(marginOf(field, new Float32Array(65))).toBeNull();
 });

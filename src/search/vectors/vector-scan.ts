@@ -1,12 +1,16 @@
-// Exact vector search. A scan of the rounded vectors rules out most rows, and the original
-// documents decide between the others.
+// Finds the rows with the best ranks. A rank is a distance, unless a sketch raises it. Scans of the
+// sketches and the rounded vectors rule out most rows, and the originals decide between the others.
 import { invariant } from "../../base/invariant.ts";
+import { limits } from "../../base/limits/limits.ts";
 import type { VectorField } from "../definition.ts";
 import type { DocumentSource, Steps } from "../documents.ts";
+import { addRow, countRows, hasRow, type RowSet } from "../index/row-sets.ts";
 import { type BoundsSink, DistanceBounds } from "./distance-bounds.ts";
 import { Heap } from "./heap.ts";
-import type { VectorColumn } from "./vector-column.ts";
-import { distanceOf, vectorsOf } from "./vector-values.ts";
+import { selectRows } from "./selection.ts";
+import { SketchProbe } from "./sketches.ts";
+import type { VectorBlock, VectorColumn } from "./vector-column.ts";
+import { distanceOf, type Vector, vectorsOf } from "./vector-values.ts";
 
 /** The vectors of one segment. */
 export interface ScanPart {
@@ -16,12 +20,13 @@ export interface ScanPart {
   keyOf(row: number): string;
 }
 
-/** A row of `parts[part]`, with the distance of its nearest vector. */
+/** A row of `parts[part]`, with the least distance and the least rank of its vectors. */
 export interface Neighbor {
   readonly part: number;
   readonly row: number;
   readonly key: string;
   readonly distance: number;
+  readonly rank: number;
 }
 
 interface Candidate {
@@ -31,16 +36,41 @@ interface Candidate {
   upper: number;
 }
 
+/** The vectors of a block that have only been compared by their sketches. */
+type Postponed = readonly [part: number, block: VectorBlock, found: number[]];
+
+const POSTPONED_VECTORS_MAX = 65_536;
 /** Rough costs in nanoseconds, which decide when to pause. */
 const COST = {
   step: 500_000,
   code: 0.25,
+  block: 500,
+  sketch: 8,
   vector: 50,
+  scattered: 200,
   row: 1_000,
   load: 5_000,
   HASH: 15,
-  JSON: 500,
+  JSON: 100,
 };
+
+/** A scan can meet a row again, for another of its vectors. */
+class SeenRows {
+  readonly #parts: readonly ScanPart[];
+  readonly #sets: (RowSet | undefined)[] = [];
+
+  constructor(parts: readonly ScanPart[]) {
+    this.#parts = parts;
+  }
+
+  /** Returns whether the row is new. */
+  add({ part, row }: Candidate): boolean {
+    const set = (this.#sets[part] ??= new Uint32Array(this.#parts[part]!.rows.length));
+    if (hasRow(set, row)) return false;
+    addRow(set, row);
+    return true;
+  }
+}
 
 /** Collects the rows that can be among the `k` nearest within a radius. */
 class Candidates implements BoundsSink {
@@ -48,12 +78,15 @@ class Candidates implements BoundsSink {
   readonly #k: number;
   /** The `k` smallest upper bounds, with the largest on top. */
   readonly #uppers = new Heap<number>((a, b) => a > b);
+  /** Each row may have only one of them. */
+  readonly #counted: SeenRows;
   /** The last row, which may have further vectors. */
   #open: Candidate | null = null;
   part = 0;
   limit: number;
 
-  constructor(k: number, radius: number) {
+  constructor(k: number, radius: number, parts: readonly ScanPart[]) {
+    this.#counted = new SeenRows(parts);
     this.#k = k;
     this.limit = radius;
   }
@@ -70,7 +103,7 @@ class Candidates implements BoundsSink {
     if (open === null) return;
     this.#open = null;
     this.byLower.push(open);
-    if (this.#k === Infinity || open.upper >= this.limit) return;
+    if (this.#k === Infinity || open.upper >= this.limit || !this.#counted.add(open)) return;
     this.#uppers.push(open.upper);
     if (this.#uppers.size > this.#k) this.#uppers.pop();
     if (this.#uppers.size === this.#k) this.limit = this.#uppers.top!;
@@ -79,14 +112,17 @@ class Candidates implements BoundsSink {
 
 class Search {
   readonly #field: VectorField;
-  readonly #vector: Float64Array;
+  readonly #vector: Vector;
   readonly #parts: readonly ScanPart[];
   readonly #documents: DocumentSource;
+  readonly #bounds: DistanceBounds;
+  readonly #probe: SketchProbe | null;
   #cost = 0;
 
   constructor(
     field: VectorField,
-    vector: Float64Array,
+    vector: Vector,
+    margin: number | null,
     parts: readonly ScanPart[],
     documents: DocumentSource,
   ) {
@@ -94,21 +130,24 @@ class Search {
     this.#vector = vector;
     this.#parts = parts;
     this.#documents = documents;
+    this.#bounds = new DistanceBounds(field, vector);
+    this.#probe = margin === null ? null : new SketchProbe(field, vector, margin);
   }
 
-  *run(k: number, radius: number): Steps<Neighbor[]> {
+  *run(by: "distance" | "rank", k: number, radius: number): Steps<Neighbor[]> {
     if (k === 0) return [];
-    const candidates = new Candidates(k, radius);
-    yield* this.#scan(candidates);
-    const best = new Heap<Neighbor>(isFarther);
+    const candidates = new Candidates(k, radius, this.#parts);
+    yield* by === "rank" ? this.#scanSketches(this.#probe!, candidates) : this.#scan(candidates);
+    const best = new Heap<Neighbor>((a, b) => (a[by] === b[by] ? a.key > b.key : a[by] > b[by]));
+    const seen = new SeenRows(this.#parts);
     while (candidates.byLower.size > 0) {
-      const { part, row, lower, upper } = candidates.byLower.pop();
-      if (best.size === k && lower > best.top!.distance) break;
-      const key = this.#parts[part]!.keyOf(row);
-      const distance = lower === upper ? lower : yield* this.#distanceTo(key);
-      if (distance <= radius) best.push({ part, row, key, distance });
-      if (best.size > k) best.pop();
+      const candidate = candidates.byLower.pop();
+      if (best.size === k && candidate.lower > best.top![by]) break;
       if (this.#isPauseDue(COST.row)) yield;
+      if (!seen.add(candidate)) continue;
+      const neighbor = yield* this.#measure(candidate);
+      if (neighbor.distance <= radius) best.push(neighbor);
+      if (best.size > k) best.pop();
     }
     const neighbors: Neighbor[] = [];
     while (best.size > 0) {
@@ -119,27 +158,59 @@ class Search {
   }
 
   *#scan(candidates: Candidates): Steps<void> {
-    const bounds = new DistanceBounds(this.#field, this.#vector);
     const vectorCost = COST.vector + COST.code * this.#field.dimensions;
     for (const [part, { column, rows }] of this.#parts.entries()) {
       candidates.part = part;
       for (const block of column.blocks) {
-        bounds.scan(block, rows, candidates);
-        if (this.#isPauseDue(block.count * vectorCost)) yield;
+        const count = selectRows(block, rows);
+        this.#bounds.scan(block, count, false, candidates);
+        if (this.#isPauseDue(COST.block + block.count + count * vectorCost)) yield;
       }
       candidates.closeRow();
     }
   }
 
-  *#distanceTo(key: string): Steps<number> {
+  /** Likely neighbors lower the limit first. The others wait, because most will then exceed it. */
+  *#scanSketches(probe: SketchProbe, candidates: Candidates): Steps<void> {
+    const vectorCost = COST.scattered + COST.code * this.#field.dimensions;
+    const refine = ([part, block, found]: Postponed, onlyLikely: boolean): number => {
+      const cost = COST.block + found.length * COST.sketch;
+      const count = probe.select(block, found, candidates.limit, onlyLikely);
+      candidates.part = part;
+      this.#bounds.scan(block, count, true, candidates);
+      candidates.closeRow();
+      return cost + count * vectorCost;
+    };
+    const postponed: Postponed[] = [];
+    let vectors = 0;
+    for (const [part, { column, rows }] of this.#parts.entries()) {
+      for (const block of column.blocks) {
+        const next: Postponed = [part, block, probe.compare(block, rows, candidates.limit)];
+        if (this.#isPauseDue(block.count * COST.sketch + refine(next, true))) yield;
+        if (next[2].length > 0) postponed.push(next);
+        for (vectors += next[2].length; vectors > POSTPONED_VECTORS_MAX;) {
+          vectors -= postponed.at(-1)![2].length;
+          if (this.#isPauseDue(refine(postponed.pop()!, false))) yield;
+        }
+      }
+    }
+    for (const each of postponed) if (this.#isPauseDue(refine(each, false))) yield;
+  }
+
+  *#measure({ part, row, lower, upper }: Candidate): Steps<Neighbor> {
+    const [key, probe] = [this.#parts[part]!.keyOf(row), this.#probe];
+    if (lower === upper && probe === null) return { part, row, key, distance: lower, rank: lower };
     const document = yield* this.#documents.load(key);
     const vectors = vectorsOf(this.#field, document) ?? [];
     invariant(vectors.length > 0, "an indexed document has its vector");
     this.#cost += COST.load + vectors.length * this.#field.dimensions * COST[document.on];
-    let least = Infinity;
-    for (const each of vectors)
-      least = Math.min(least, distanceOf(this.#field, this.#vector, each));
-    return least;
+    const neighbor = { part, row, key, distance: Infinity, rank: Infinity };
+    for (const each of vectors) {
+      const distance = distanceOf(this.#field, this.#vector, each);
+      neighbor.distance = Math.min(neighbor.distance, distance);
+      neighbor.rank = Math.min(neighbor.rank, probe?.rankOf(each, distance) ?? distance);
+    }
+    return neighbor;
   }
 
   #isPauseDue(cost: number): boolean {
@@ -150,28 +221,48 @@ class Search {
   }
 }
 
-function isFarther(a: Neighbor, b: Neighbor): boolean {
-  return a.distance === b.distance ? a.key > b.key : a.distance > b.distance;
+/** What `nearest` searches for. */
+export interface NearestTarget {
+  readonly field: VectorField;
+  readonly vector: Vector;
+  readonly k: number;
+  /** What `marginOf` returns. If it is null, each rank is the distance. */
+  readonly margin: number | null;
+  /** Whether no other shard has rows. */
+  readonly hasAllRows: boolean;
 }
 
-/** Returns the `k` nearest rows, by ascending distance and then by key. */
-export function nearest(
-  field: VectorField,
-  vector: Float64Array,
-  k: number,
+/**
+ * Returns the `k` best rows, by rank and then by key. Among few rows, the distance decides instead.
+ * If only the gateway can tell whether there are few, it returns the best rows by both orders.
+ */
+export function* nearest(
+  { field, vector, k, margin, hasAllRows }: NearestTarget,
   parts: readonly ScanPart[],
   documents: DocumentSource,
 ): Steps<Neighbor[]> {
-  return new Search(field, vector, parts, documents).run(k, Infinity);
+  const isFew = margin !== null && !hasMoreRows(parts, limits.searchExactRowsMax);
+  const needsRanks = margin !== null && !(isFew && hasAllRows);
+  const search = new Search(field, vector, needsRanks ? margin : null, parts, documents);
+  if (needsRanks && !isFew) return yield* search.run("rank", k, Infinity);
+  const exact = yield* search.run("distance", k, Infinity);
+  if (exact.every(({ rank, distance }) => rank === distance)) return exact;
+  const keys = new Set(exact.map(({ key }) => key));
+  const ranked = yield* search.run("rank", k, Infinity);
+  return [...exact, ...ranked.filter(({ key }) => !keys.has(key))];
 }
 
-/** Returns the rows at a distance of at most `radius`, in the same order. */
+function hasMoreRows(parts: readonly ScanPart[], count: number): boolean {
+  return parts.some(({ rows }) => (count -= countRows(rows)) < 0);
+}
+
+/** Returns the rows at a distance of at most `radius`, by ascending distance and then by key. */
 export function within(
   field: VectorField,
-  vector: Float64Array,
+  vector: Vector,
   radius: number,
   parts: readonly ScanPart[],
   documents: DocumentSource,
 ): Steps<Neighbor[]> {
-  return new Search(field, vector, parts, documents).run(Infinity, radius);
+  return new Search(field, vector, null, parts, documents).run("distance", Infinity, radius);
 }

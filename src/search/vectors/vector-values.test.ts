@@ -55,12 +55,34 @@ test.each([
   expect(vectorsOf(vectorField(1, type), jsonDocument([value]))?.[0]![0] ?? null).toBe(expected);
 });
 
+test.each(["FLOAT32", "FLOAT64"] as const)("parses JSON numbers exactly as %s", (type) => {
+  // The last three are next to the middle between two 32-bit floats.
+  const texts = `0 -0 -0.0 7 1e-7 -2.5E+3 9007199254740993 123456789012345678901234567890
+    0.0000000000000000000001 0.00000000000000000000001234 1.00000005960464477539062
+    1.0000000596046447 1.0000000596046449`.split(/\s+/);
+  for (let at = 1; at < 500; at++) texts.push(Math.sin(at).toFixed(at % 26));
+  const select = (): Buffer[] => [Buffer.from(`[${texts.join(",")}]`)];
+  const [vector] = vectorsOf(vectorField(texts.length, type), { on: "JSON", select })!;
+  expect([...vector!]).toEqual(texts.map(Number).map(type === "FLOAT32" ? Math.fround : Number));
+});
+
 test("tells missing vectors from invalid ones", () => {
   const field = vectorField(2);
   expect(vectorsOf(field, hashDocument(null))).toEqual([]);
   expect(vectorsOf(field, jsonDocument())).toEqual([]);
   expect(vectorsOf(field, jsonDocument([1, 2], null, [3, 4]))).toHaveLength(2);
-  for (const value of [[1], [1, 2, 3], [1, "2"], [1, null], [[1, 2]], "12", 1, { length: 2 }]) {
+  for (const value of [
+    [],
+    [1],
+    [1, 2, 3],
+    [1, 2, null],
+    [1, "2"],
+    [1, null],
+    [[1, 2]],
+    "12",
+    1,
+    { length: 2 },
+  ]) {
     expect(vectorsOf(field, jsonDocument([1, 2], value))).toBeNull();
   }
 });

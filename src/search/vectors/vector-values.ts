@@ -1,9 +1,13 @@
 // Reads vectors from documents and query parameters, and defines the distance between two vectors.
 import { Buffer } from "node:buffer";
+import { latin1, viewOf } from "../../base/bytes.ts";
 import { limits } from "../../base/limits/limits.ts";
 import { brainFloatOf, halfOf } from "../../commands/rdb/narrow-floats.ts";
 import type { VectorField, VectorType } from "../definition.ts";
 import type { StoredDocument } from "../documents.ts";
+
+/** Elements of any type, as floats that represent them exactly. */
+export type Vector = Float32Array | Float64Array;
 
 interface ElementType {
   readonly bytes: number;
@@ -34,6 +38,13 @@ export const NUMBER_BYTES_MAX = 64;
 /** Sums of squares in this range can be multiplied without overflow or loss of precision. */
 const SQUARES_MIN = 1e-150;
 const SQUARES_MAX = 1e150;
+const LENGTH_MIN = 1e-150;
+const LENGTH_MAX = 1e150;
+/** All of these are exact. */
+const POWERS_OF_TEN = Array.from({ length: 23 }, (_, power) => Number(`1e${power}`));
+/** Bounds the relative error of a number whose digits were added up in a double. */
+const DIGITS_ERROR = 1e-14;
+const [COMMA, MINUS, POINT, ZERO] = [0x2c, 0x2d, 0x2e, 0x30];
 
 function roundFloat(value: number, fractionBits: number, exponentMax: number): number {
   const exponent = Math.max(Math.floor(Math.log2(Math.abs(value))), 1 - exponentMax);
@@ -48,50 +59,83 @@ function toByte(value: number, min: number): number {
   return rounded >= min && rounded <= min + 255 ? rounded : Number.NaN;
 }
 
-/** Decodes little-endian elements. Returns null if the size is wrong or a number is not finite. */
-export function vectorOfBytes(field: VectorField, bytes: Uint8Array): Float64Array | null {
+function emptyVector({ vectorType, dimensions }: VectorField): Vector {
+  if (vectorType === "FLOAT64") return new Float64Array(dimensions);
+  // A buffer from the pool is much cheaper than a new one.
+  const { buffer, byteOffset } = Buffer.allocUnsafe(4 * dimensions);
+  return new Float32Array(buffer, byteOffset, dimensions);
+}
+
+/**
+ * Decodes little-endian elements. Returns null if the size is wrong or a number is not finite. The
+ * result can share the memory of `bytes`.
+ */
+export function vectorOfBytes(field: VectorField, bytes: Uint8Array): Vector | null {
   const type = ELEMENT_TYPES[field.vectorType];
-  if (bytes.length !== field.dimensions * type.bytes) return null;
-  const view = new DataView(bytes.buffer, bytes.byteOffset, bytes.length);
-  const vector = new Float64Array(field.dimensions);
-  for (let at = 0; at < vector.length; at++) {
-    const value = type.read(view, at * type.bytes);
-    if (!Number.isFinite(value)) return null;
-    vector[at] = value;
+  const { buffer, byteOffset, length } = bytes;
+  if (length !== field.dimensions * type.bytes) return null;
+  const isShared = field.vectorType === "FLOAT32" && byteOffset % 4 === 0;
+  const vector = isShared ? new Float32Array(buffer, byteOffset, length / 4) : emptyVector(field);
+  if (!isShared) {
+    const view = viewOf(bytes);
+    for (let at = 0; at < vector.length; at++) vector[at] = type.read(view, at * type.bytes);
   }
+  for (let at = 0; at < vector.length; at++) if (!Number.isFinite(vector[at])) return null;
   return vector;
 }
 
-function vectorOfJson(field: VectorField, text: string): Float64Array | null {
-  const values: unknown = JSON.parse(text);
-  if (!Array.isArray(values) || values.length !== field.dimensions) return null;
+/** Has the results of `JSON.parse`, which takes several times as long. The text must be compact. */
+function vectorOfJson(field: VectorField, text: Uint8Array): Vector | null {
+  if (text[0] !== 0x5b) return null;
   const type = ELEMENT_TYPES[field.vectorType];
-  const vector = new Float64Array(field.dimensions);
-  for (let at = 0; at < vector.length; at++) {
-    const value: unknown = values[at];
-    if (typeof value !== "number") return null;
-    vector[at] = type.round(value);
-    if (!Number.isFinite(vector[at])) return null;
+  const vector = emptyVector(field);
+  const end = text.length - 1;
+  let whole: string | undefined;
+  let at = 0;
+  for (let count = 0; count < vector.length; count++) {
+    const start = ++at;
+    if (start >= end) return null;
+    const isNegative = text[at] === MINUS;
+    if (isNegative) at++;
+    let digits = 0;
+    let point = 0;
+    for (; ; at++) {
+      const digit = text[at]! - ZERO;
+      if (digit >= 0 && digit <= 9) digits = digits * 10 + digit;
+      else if (digit === POINT - ZERO) point = at + 1;
+      else break;
+    }
+    if (at === start) return null;
+    const decimals = point === 0 ? 0 : at - point;
+    const isPlain = at - start < POWERS_OF_TEN.length + 2 && (at === end || text[at] === COMMA);
+    const near = isPlain ? (isNegative ? -digits : digits) / POWERS_OF_TEN[decimals]! : NaN;
+    const error = digits < Number.MAX_SAFE_INTEGER ? 0 : near * DIGITS_ERROR;
+    let value = type.round(near - error);
+    if (!isPlain || (error !== 0 && value !== type.round(near + error))) {
+      while (at < end && text[at] !== COMMA) at++;
+      value = type.round(Number((whole ??= latin1(text)).slice(start, at)));
+    }
+    if (!Number.isFinite(value)) return null;
+    vector[count] = value;
   }
-  return vector;
+  return at === end ? vector : null;
 }
 
 /**
  * Returns a document's vectors for a field, or null if one is invalid or there are too many. A
  * JSONPath can select several, and JSON's null counts as missing.
  */
-export function vectorsOf(field: VectorField, document: StoredDocument): Float64Array[] | null {
+export function vectorsOf(field: VectorField, document: StoredDocument): Vector[] | null {
   if (document.on === "HASH") {
     const bytes = document.get(field.path);
     if (bytes === null) return [];
     const vector = vectorOfBytes(field, bytes);
     return vector === null ? null : [vector];
   }
-  const vectors: Float64Array[] = [];
-  for (const { buffer, byteOffset, length } of document.select(field.path)) {
-    if (length > field.dimensions * NUMBER_BYTES_MAX) return null;
-    const text = Buffer.from(buffer, byteOffset, length).toString("latin1");
-    if (text === "null") continue;
+  const vectors: Vector[] = [];
+  for (const text of document.select(field.path)) {
+    if (text.length > field.dimensions * NUMBER_BYTES_MAX) return null;
+    if (text.length === 4 && latin1(text) === "null") continue;
     const vector = vectorOfJson(field, text);
     if (vector === null) return null;
     if (vectors.push(vector) * field.dimensions > limits.searchVectorNumbersMax) return null;
@@ -100,7 +144,7 @@ export function vectorsOf(field: VectorField, document: StoredDocument): Float64
 }
 
 /** Returns the largest absolute value of a vector's elements. */
-export function largestOf(vector: Float64Array): number {
+export function largestOf(vector: Vector): number {
   let largest = 0;
   for (let at = 0; at < vector.length; at++) {
     const size = Math.abs(vector[at]!);
@@ -109,18 +153,26 @@ export function largestOf(vector: Float64Array): number {
   return largest;
 }
 
-function scaledToOne(vector: Float64Array): Float64Array {
+/** Divides a vector by the largest absolute value of its elements. */
+export function scaledToOne(vector: Vector): Vector {
   const largest = largestOf(vector);
-  return vector.map((value) => value / largest);
+  return Float64Array.from(vector, (value) => value / largest);
 }
 
-function dot(a: Float64Array, b: Float64Array): number {
+/** Returns a vector's length, or NaN if its square could overflow or lose precision. */
+export function lengthOf(vector: Vector): number {
+  const length = Math.sqrt(dot(vector, vector));
+  if (length > LENGTH_MIN && length < LENGTH_MAX) return length;
+  return largestOf(vector) === 0 ? 0 : NaN;
+}
+
+function dot(a: Vector, b: Vector): number {
   let sum = 0;
   for (let at = 0; at < a.length; at++) sum += a[at]! * b[at]!;
   return sum;
 }
 
-function cosine(a: Float64Array, b: Float64Array): number {
+function cosine(a: Vector, b: Vector): number {
   const [aa, bb] = [dot(a, a), dot(b, b)];
   if (Math.min(aa, bb) > SQUARES_MIN && Math.max(aa, bb) < SQUARES_MAX) {
     return Math.max(-1, Math.min(1, dot(a, b) / Math.sqrt(aa * bb)));
@@ -128,7 +180,7 @@ function cosine(a: Float64Array, b: Float64Array): number {
   return largestOf(a) === 0 || largestOf(b) === 0 ? 0 : cosine(scaledToOne(a), scaledToOne(b));
 }
 
-function innerProduct(a: Float64Array, b: Float64Array): number {
+function innerProduct(a: Vector, b: Vector): number {
   const product = dot(a, b);
   if (Number.isFinite(product)) return product;
   return dot(scaledToOne(a), scaledToOne(b)) * largestOf(a) * largestOf(b);
@@ -138,7 +190,7 @@ function innerProduct(a: Float64Array, b: Float64Array): number {
  * Returns 1 minus the cosine, 1 minus the inner product, or the squared Euclidean distance. The
  * cosine with a zero vector is 0. The result can be infinite, but is never NaN.
  */
-export function distanceOf(field: VectorField, a: Float64Array, b: Float64Array): number {
+export function distanceOf(field: VectorField, a: Vector, b: Vector): number {
   if (field.metric === "COSINE") return 1 - cosine(a, b);
   if (field.metric === "IP") return 1 - innerProduct(a, b);
   let sum = 0;

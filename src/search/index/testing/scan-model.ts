@@ -1,7 +1,9 @@
-// Answers queries by reading every JSON document. It shares no code with the index.
+// Answers queries by reading every JSON document. Of the index, it uses only the rank of a vector.
 import { stem } from "porter2";
-import type { IndexDefinition, TextField } from "../../definition.ts";
+import { limits } from "../../../base/limits/limits.ts";
+import type { IndexDefinition, TextField, VectorField } from "../../definition.ts";
 import type { Match, QueryNode, ShardQuery } from "../../query.ts";
+import { marginOf, SketchProbe } from "../../vectors/sketches.ts";
 import type { Values } from "./test-index.ts";
 
 interface Word {
@@ -86,8 +88,18 @@ export class ScanModel {
     };
     const distance = (row: Row): number => distanceOf(row, nearest!.field, nearest!.vector);
     if (nearest !== null) {
-      sortBy(distance, 1);
-      rows = rows.filter((row) => distance(row) < Infinity).slice(0, nearest.k);
+      rows = rows.filter((row) => distance(row) < Infinity);
+      const field = this.#definition.fields[nearest.field] as VectorField;
+      const margin = marginOf(field, nearest.vector, nearest.effort);
+      const isExact = margin === null || rows.length <= limits.searchExactRowsMax;
+      const probe = isExact ? null : new SketchProbe(field, nearest.vector, margin);
+      const rankOf = (row: Row): number => {
+        const vector = Float32Array.from(row.values[nearest.field]![0] as number[]);
+        return probe?.rankOf(vector, distance(row)) ?? distance(row);
+      };
+      const ranks = new Map(rows.map((row) => [row, rankOf(row)]));
+      sortBy((row) => ranks.get(row), 1);
+      rows = rows.slice(0, nearest.k);
     }
     const sign = "isDescending" in order && order.isDescending ? -1 : 1;
     if (order.by === "field") sortBy((row) => row.values[order.field]![0], sign);

@@ -173,8 +173,9 @@ export async function fetchHits(
   const { backend, level } = session.server;
   const { count, offset = 0 } = shardQuery;
   let counts: TermCounts | null = null;
+  const usesSketches = level.supports("sketches");
   const ask = (window?: HitWindow): Promise<Uint8Array[]> =>
-    askShards(session, index, { kind: "hits", command, words, counts, window });
+    askShards(session, index, { kind: "hits", command, words, counts, window, usesSketches });
   const merge = (answers: Uint8Array[], window?: HitWindow): Promise<ShardHits> =>
     runSteps(
       session,

@@ -1,0 +1,50 @@
+// The vectors of one block that a scan looks at next.
+import { nextRow, type RowSet } from "../index/row-sets.ts";
+import { WINDOW_VECTORS } from "./kernel.ts";
+import type { VectorBlock } from "./vector-column.ts";
+
+/** All scans share these arrays, so their contents are lost when a scan pauses. */
+export const selectedEntries: Uint16Array = new Uint16Array(WINDOW_VECTORS);
+/** The least rank that the sketch of each selected vector allows. */
+export const selectedFloors: Float64Array = new Float64Array(WINDOW_VECTORS);
+
+/** Whether a set has a row, which can be newer than the set. */
+export function isWanted(wanted: RowSet, row: number): boolean {
+  return row >>> 5 < wanted.length && (wanted[row >>> 5]! & (1 << row)) !== 0;
+}
+
+/** Fills `selectedEntries` with the vectors of the wanted rows, and returns their number. */
+export function selectRows({ rows, count }: VectorBlock, wanted: RowSet): number {
+  let selected = 0;
+  for (let entry = 0; entry < count;) {
+    const row = rows[entry]!;
+    if (isWanted(wanted, row)) {
+      selectedEntries[selected++] = entry++;
+      continue;
+    }
+    const next = nextRow(wanted, row);
+    if (next < 0 || next > rows[count - 1]!) break;
+    // Usually, each row has one vector.
+    entry = Math.min(count - 1, entry + next - row);
+    while (rows[entry - 1]! >= next) entry--;
+  }
+  return selected;
+}
+
+/** Keeps the compiler from removing the loads of `prefetch`. */
+const touched = new Int32Array(1);
+
+/**
+ * Loads the cache lines of the selected vectors, each of which has `width` items. The misses of
+ * these loads overlap, unlike those of copies that follow each other.
+ */
+export function prefetch(items: Int8Array | Int32Array, width: number, count: number): void {
+  const step = 64 / items.BYTES_PER_ELEMENT;
+  let sum = 0;
+  for (let at = 0; at < count; at++) {
+    const start = selectedEntries[at]! * width;
+    for (let item = start; item < start + width; item += step) sum ^= items[item]!;
+    sum ^= items[start + width - 1]!;
+  }
+  touched[0] = sum;
+}
