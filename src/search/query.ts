@@ -132,15 +132,16 @@ export type Ranked = Pick<Hit, "key" | "score" | "sortKey">;
 
 /** Which hits a shard returns for a page. Its members apply in this order. */
 export interface HitWindow {
+  /** If set, only about one in this many matches is considered. */
+  readonly stride?: number | undefined;
   /** The matches up to this rank are only counted. */
   readonly after?: Ranked | undefined;
   /** It replaces the `count` of the query. */
   readonly count: number;
-  /** The position of the first hit, and the distance to each further one. */
+  /** The position of the first hit. */
   readonly skip?: number;
-  readonly stride?: number;
   /** If set, only the hits with these keys have fields. */
-  readonly loaded?: readonly string[];
+  readonly loaded?: readonly string[] | undefined;
 }
 
 /** A matching document. */

@@ -21,6 +21,7 @@ export type SearchLimit =
   | "searchDocumentBytesMax"
   | "searchSegmentRowsMax"
   | "searchResultsMax"
+  | "searchRanksMax"
   | "searchRowsMax"
   | "searchMsMax"
   | "searchReplyBytesMax"
@@ -159,6 +160,14 @@ export const searchLimits: Record<SearchLimit, Limit> = {
     unit: "number",
     description: "The offset plus the count in the `LIMIT` of `FT.SEARCH`, and `k` of `KNN`.",
     whenExceeded: "The query is rejected.",
+  },
+  searchRanksMax: {
+    value: 32_768,
+    unit: "number",
+    description: "Documents before a page of search results that a shard sorts.",
+    whenExceeded: "It sorts a sample to locate the page.",
+    simulatedRange: [1, 8],
+    isInternal: true,
   },
   searchRowsMax: {
     value: 10_000,

@@ -7,7 +7,7 @@ import { storedValues } from "../index/field-values.ts";
 import { countRows, deleteRow, hasRow, nextRow, type RowSet, without } from "../index/row-sets.ts";
 import { SPELLING, UNLISTED } from "../index/segment.ts";
 import { ascending, merged, type Meter, sorted } from "../index/stepwise.ts";
-import { OccurrenceReader } from "../index/term-table.ts";
+import { OccurrenceReader } from "../index/occurrences.ts";
 import type { Facet, ShardHits, ShardQuery } from "../query.ts";
 import { type QueryMemory, VALUE_BYTES } from "../query-memory.ts";
 import type { SegmentFilter } from "./segment-filter.ts";

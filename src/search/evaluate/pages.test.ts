@@ -1,9 +1,10 @@
 // Tests that pages are right and load few documents, also if writes move them between rounds.
-import { expect, test } from "vitest";
+import { afterEach, expect, test } from "vitest";
+import { changeLimits } from "../../base/limits/limits.ts";
 import type { DocumentSource } from "../documents.ts";
 import { SearchIndex } from "../index/search-index.ts";
 import { documentOf, finish, type Values } from "../index/testing/test-index.ts";
-import type { Hit, HitWindow, ShardHits } from "../query.ts";
+import type { HitWindow, ShardHits } from "../query.ts";
 import { decodeHits } from "../shard-answers.ts";
 import { answerShardRequest, encodeShardRequest } from "../shard-requests.ts";
 import { parseDefinition } from "../syntax/definition-syntax.ts";
@@ -16,9 +17,12 @@ const definition = parseDefinition(
 );
 const NEAR = "PARAMS 2 q AA DIALECT 2";
 
+afterEach(() => changeLimits({}));
+
 class Shards {
   loads = 0;
   rounds = 0;
+  ranksMax = 0;
   readonly #indexes: SearchIndex[];
   readonly #documents = new Map<string, Values>();
   readonly #source: DocumentSource = { load: (key) => this.#load(key) };
@@ -59,13 +63,14 @@ class Shards {
     const words = [query, ...options.split(" ")];
     const { shardQuery } = parseSearch(words, definition);
     this.rounds = this.loads = 0;
-    const page = await fetchPage(shardQuery, this.#indexes.length, (window) => {
+    const page = await fetchPage(shardQuery, (window) => {
+      this.ranksMax = Math.max(this.ranksMax, window?.count ?? 0);
       if (this.rounds++ > 0) write();
       return Promise.resolve(this.ask(words, window));
     });
     const { loads } = this;
     const { total, hits } = this.ask(words);
-    expect(page).toEqual({ total, hits: hits.slice(shardQuery.offset) });
+    expect([page.total, page.hits]).toEqual([total, hits.slice(shardQuery.offset)]);
     return loads;
   }
 
@@ -90,27 +95,14 @@ test.each([0, 10, 11, 250, 330, 375, 395, 400, 5_000])("the page at %i", async (
   }
 });
 
-test("a page beyond the sampled ranks is exact", async () => {
-  const { shardQuery } = parseSearch(["*", "LIMIT", "999990", "10"], definition);
-  // Shard `n % 3` has the document with the rank `n`, among 1,200,000.
-  const hitOf = (n: number): Hit => ({
-    key: `${n}`,
-    score: -n,
-    sortKey: null,
-    distances: [],
-    fields: [],
-  });
-  const page = await fetchPage(shardQuery, 3, (window) => {
-    const { after, count, skip = 0, stride = 1 } = window!;
-    const skipped = after === undefined ? 0 : 1 - after.score;
-    const hits: Hit[] = [];
-    for (let at = skip; at < count && 3 * at < 1_200_000; at += stride) {
-      for (const shard of [0, 1, 2]) hits.push(hitOf(skipped + 3 * at + shard));
-    }
-    expect(hits.length).toBeLessThanOrEqual(after === undefined ? 3 * 65_536 : 3 * 80);
-    return Promise.resolve({ total: 1_200_000, skipped, hits: hits.slice(0, count) });
-  });
-  expect(page.hits).toEqual(Array.from({ length: 10 }, (_, at) => hitOf(999_990 + at)));
+test.each([1, 3])("a sample locates a deep page in %i shards", async (count) => {
+  changeLimits({ searchRanksMax: 200 });
+  const shards = new Shards(count, 1_500);
+  for (const offset of [201, 1_100, 1_495, 999_990]) {
+    expect(await shards.check("*", `SORTBY n LIMIT ${offset} 10`)).toBeLessThanOrEqual(10 * count);
+    expect(shards.rounds).toBe(3);
+    if (offset < 1_500) expect(shards.ranksMax).toBeLessThan(850);
+  }
 });
 
 test.each(["*", "*=>[KNN 500 @v $q]"])("a page of %s follows constant writes", async (query) => {

@@ -1,9 +1,8 @@
 // Gets a page of hits from several shards, without loading the documents that it skips. Earlier
 // rounds only tell what to ask for. The page comes from the last, so each shard has one instant.
-import type { Hit, HitWindow, ShardHits, ShardQuery } from "../query.ts";
+import { limits } from "../../base/limits/limits.ts";
+import type { HitWindow, ShardHits, ShardQuery } from "../query.ts";
 
-/** The most ranks that a shard sends to locate a page. */
-const SAMPLES_MAX = 65_536;
 /** Loading this many neighbors costs less than finding them twice. */
 const CHEAP_NEIGHBORS = 100;
 const NEIGHBOR_ROUNDS_MAX = 4;
@@ -16,14 +15,19 @@ export function fromOffset(found: ShardHits, offset = 0): ShardHits {
   return offset === 0 ? found : { total: found.total, hits: found.hits.slice(offset) };
 }
 
+/** Whether a shard would need too much memory to rank all documents before the page. */
+export function isDeep({ offset = 0, query }: ShardQuery): boolean {
+  return query.nearest === null && offset > limits.searchRanksMax;
+}
+
 /** Returns the hits of a query from its `offset` on. */
-export async function fetchPage(query: ShardQuery, shards: number, ask: Ask): Promise<ShardHits> {
+export async function fetchPage(query: ShardQuery, ask: Ask): Promise<ShardHits> {
   const { offset = 0, count } = query;
   const { nearest } = query.query;
   const isLoaded = query.loadsAll || query.load.length > 0;
   const twoPages = 2 * (count - offset);
   if (nearest === null) {
-    if (count > twoPages && (isLoaded || count > SAMPLES_MAX)) return seek(query, shards, ask);
+    if (count > twoPages && (isLoaded || isDeep(query))) return seek(query, ask);
   } else if (isLoaded && count > 0 && nearest.k > Math.max(twoPages, CHEAP_NEIGHBORS)) {
     // Only the gateway knows which neighbors match, so it names those to load.
     const loaded = new Set<string>();
@@ -37,23 +41,23 @@ export async function fetchPage(query: ShardQuery, shards: number, ask: Ask): Pr
 }
 
 /** Finds a rank just before the page, and asks for the hits after it. */
-async function seek(
-  { offset = 0, count }: ShardQuery,
-  shards: number,
-  ask: Ask,
-): Promise<ShardHits> {
-  const stride = Math.ceil(offset / SAMPLES_MAX);
-  const samples = await ask({ count: offset, skip: stride - 1, stride, loaded: [] });
-  // Up to this many hits before a sample are not represented by earlier samples.
-  const slack = shards * (stride - 1);
-  // Writes can move the page. In the worst case, the margin grows until no hit is skipped.
-  for (let margin = 0; ; margin = 4 * margin + 8) {
-    const before = Math.min(samples.hits.length, Math.floor((offset - slack - margin) / stride));
-    const after: Hit | undefined = samples.hits[before - 1];
-    const rows = count - offset + slack + stride - 1 + 2 * margin;
-    const { total, hits, skipped = 0 } = await ask({ count: rows, after });
-    if (skipped <= offset && Math.min(count, total) <= skipped + rows) {
-      return { total, hits: hits.slice(offset - skipped, count - skipped) };
+async function seek({ offset = 0, count }: ShardQuery, ask: Ask): Promise<ShardHits> {
+  /** Returns hits that include the page. The margin grows, at worst until no hit is skipped. */
+  async function around(ranks: ShardHits, stride: number, loaded?: []): Promise<ShardHits> {
+    const distance = offset - (ranks.skipped ?? 0);
+    // A sample errs by about this root, and writes can move the page.
+    for (let margin = Math.ceil(4 * Math.sqrt(offset * (stride - 1))); ; margin = 4 * margin + 8) {
+      const before = Math.min(ranks.hits.length, Math.floor((distance - margin) / stride));
+      const rows = count - offset + 2 * margin;
+      const found = await ask({ after: ranks.hits[before - 1], count: rows, loaded });
+      const { total, skipped = 0 } = found;
+      if (skipped <= offset && Math.min(count, total) <= skipped + rows) return found;
     }
   }
+  const stride = Math.ceil(offset / limits.searchRanksMax);
+  const sample = stride > 1 ? stride : undefined;
+  let ranks = await ask({ stride: sample, count: Math.floor(offset / stride), loaded: [] });
+  if (stride > 1) ranks = await around(ranks, stride, []);
+  const { total, hits, skipped = 0 } = await around(ranks, 1);
+  return { total, hits: hits.slice(offset - skipped, count - skipped) };
 }

@@ -1,8 +1,8 @@
 // Finds the rows in which words are near each other, for phrases and `SLOP`.
 import type { Steps } from "../documents.ts";
-import { addRow, hasRow, type RowSet } from "../index/row-sets.ts";
+import { addRow, type RowSet } from "../index/row-sets.ts";
 import { ascending, merged, type Meter } from "../index/stepwise.ts";
-import { OccurrenceReader } from "../index/term-table.ts";
+import { OccurrenceReader } from "../index/occurrences.ts";
 import type { QueryNode } from "../query.ts";
 import type { SegmentTerms } from "./segment-terms.ts";
 
@@ -87,7 +87,7 @@ function* spotsOf(terms: SegmentTerms, nodes: readonly WordNode[], within: RowSe
           (count) => {
             for (let at = 0; at < count; at++) {
               const field = places[at]! & ((1 << fieldBits) - 1);
-              if (!hasRow(within, rows[at]!) || fields?.[field] === 0) continue;
+              if (fields?.[field] === 0) continue;
               spots.push(rows[at]! * ROW_SPAN + field * FIELD_SPAN + (places[at]! >>> fieldBits));
             }
           },

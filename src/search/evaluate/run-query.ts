@@ -2,7 +2,7 @@
 import type { VectorField } from "../definition.ts";
 import type { DocumentSource, Steps } from "../documents.ts";
 import { firstText } from "../index/field-values.ts";
-import { addRow, countRows, nextRow, type RowSet } from "../index/row-sets.ts";
+import { addRow, countRows, nextRow, type RowSet, sampleOf } from "../index/row-sets.ts";
 import type { IndexSnapshot } from "../index/search-index.ts";
 import { merged, Meter, sorted } from "../index/stepwise.ts";
 import type { Hit, HitWindow, Query, Ranked, ShardHits, ShardQuery } from "../query.ts";
@@ -72,7 +72,7 @@ export function* runQuery(
   window: HitWindow = { count: shardQuery.count },
   memory: QueryMemory = new QueryMemory(),
 ): Steps<ShardHits> {
-  const { after, count, skip, stride = 1 } = window;
+  const { after, count, skip } = window;
   const { filter, nearest } = shardQuery.query;
   const meter = new Meter();
   const segments = snapshot.views.map((view) => new SegmentTerms(view, meter));
@@ -85,7 +85,7 @@ export function* runQuery(
     return yield* countFacets(filters, shardQuery, documents, memory);
   let candidates =
     nearest === null
-      ? yield* run.findFirst(filters, after)
+      ? yield* run.findFirst(filters, window)
       : yield* run.findNearest(filters, nearest, skip !== undefined);
   // Neighbors have positions only if no other shard has any, and only then does a window skip.
   if (nearest !== null && skip !== undefined) {
@@ -93,7 +93,7 @@ export function* runQuery(
   }
   const loaded = window.loaded && new Set(window.loaded);
   const hits: Hit[] = [];
-  for (let at = skip ?? 0; at < candidates.length; at += stride) {
+  for (let at = skip ?? 0; at < candidates.length; at++) {
     const candidate = candidates[at]!;
     memory.allocate(HIT_BYTES);
     hits.push(yield* run.load(candidate, loaded?.has(candidate.key) ?? true));
@@ -136,20 +136,32 @@ class QueryRun {
       field !== null && !field.isSortable && !(field.type === "NUMERIC" && field.isIndexed);
   }
 
-  *findFirst(filters: readonly SegmentFilter[], after?: Ranked): Steps<readonly Candidate[]> {
-    const { query, count } = this.#request;
+  *findFirst(
+    filters: readonly SegmentFilter[],
+    { after, stride }: HitWindow,
+  ): Steps<readonly Candidate[]> {
+    const { query, count, order } = this.#request;
+    const isTopScores = order.by === "score" && after === undefined && count <= PENDING_MIN;
     for (const filter of filters) {
-      const rows = yield* filter.match(query.filter, filter.terms.view.rows);
+      let rows = yield* filter.match(query.filter, filter.terms.view.rows);
       const matches = countRows(rows);
       this.total += matches;
       if (this.#request.needsAll === true && this.total > count) return [];
       if (matches === 0 || count === 0) continue;
+      if (stride !== undefined) rows = sampleOf(rows, stride);
       const scores = yield* this.#score(filter, rows);
+      // Most matches are ruled out by the scores of their segment, without a look at their keys.
+      const scoreMin =
+        isTopScores && scores !== null ? this.#scaled(scores.sumReachedBy(count)) : 0;
       for (let row = nextRow(rows, 0); row >= 0; row = nextRow(rows, row + 1)) {
+        const score = this.#scoreOf(scores, row);
+        if (score < scoreMin) {
+          if (this.#meter.spend(2)) yield;
+          continue;
+        }
         const sortKey = this.#sortsByDocument
           ? yield* this.#readSortKey(filter.terms.view.segment.keyOf(row))
           : this.#sortKeyOf(filter, row, null);
-        const score = this.#scoreOf(scores, row);
         const isSkipped = after !== undefined && !this.#follows(after, filter, row, score, sortKey);
         if (isSkipped) this.skipped++;
         const isKept = !isSkipped && this.#offer(filter, row, score, sortKey);
@@ -237,11 +249,13 @@ class QueryRun {
   }
 
   #scoreOf(scores: SegmentScores | null, row: number): number {
-    const { scorer } = this.#request;
-    const factor = scorer === "DISMAX" ? 1 : this.#snapshot.definition.score;
-    if (scores === null) return scorer === "DOCSCORE" ? factor : 0;
+    if (scores !== null) return this.#scaled(scores.scoreOf(row));
+    return this.#request.scorer === "DOCSCORE" ? this.#snapshot.definition.score : 0;
+  }
+
+  #scaled(sum: number): number {
     // Extreme weights can give NaN, which has no order.
-    return scores.scoreOf(row) * factor || 0;
+    return sum * (this.#request.scorer === "DISMAX" ? 1 : this.#snapshot.definition.score) || 0;
   }
 
   #sortKeyOf(filter: SegmentFilter, row: number, distance: number | null): SortKey {

@@ -1,9 +1,9 @@
 // Scores the matches of one segment. Only words add to a score. A row's sum is taken in an order
 // that depends only on the query and the document, so it is the same in any segment or shard.
 import type { Steps } from "../documents.ts";
-import { countBits, hasRow, type RowSet } from "../index/row-sets.ts";
+import { countBits, type RowSet } from "../index/row-sets.ts";
 import { REPEATS, WORDS } from "../index/segment.ts";
-import { OccurrenceReader } from "../index/term-table.ts";
+import { OccurrenceReader } from "../index/occurrences.ts";
 import type { QueryNode, Scorer, TermCounts } from "../query.ts";
 import type { SegmentFilter } from "./segment-filter.ts";
 import type { TermGroup } from "./segment-terms.ts";
@@ -80,6 +80,18 @@ export class SegmentScores {
     return this.#scores[this.#rankOf(row)]!;
   }
 
+  /** Returns a sum that `count` rows reach, or 0. */
+  sumReachedBy(count: number): number {
+    const best = new Float64Array(count);
+    for (const sum of this.#scores) {
+      if (!(sum > best[count - 1]!)) continue;
+      let at = count - 1;
+      for (; at > 0 && best[at - 1]! < sum; at--) best[at] = best[at - 1]!;
+      best[at] = sum;
+    }
+    return best[count - 1]!;
+  }
+
   #rankOf(row: number): number {
     return this.#ranks[row >>> 5]! + countBits(this.#matches[row >>> 5]! & ~(-1 << row));
   }
@@ -151,7 +163,6 @@ export class SegmentScores {
     let touchedCount = 0;
     const add = (count: number): void => {
       for (let at = 0; at < count; at++) {
-        if (!hasRow(within, rows[at]!)) continue;
         const field = places[at]! & fieldMask;
         if (!(weights[field]! > 0) || (fields !== null && fields[field] === 0)) continue;
         const rank = this.#rankOf(rows[at]!);

@@ -42,13 +42,8 @@ export class SegmentFilter {
     if (node.kind === "or") {
       for (const child of node.children) addAll(found, yield* this.match(child, within));
     } else if (node.kind === "word" || node.kind === "fuzzy" || node.kind === "tags") {
-      const groups = yield* this.terms.groupsOf(node);
-      const last = groups.at(-1)!;
-      for (const group of groups) {
-        // A word is often among the inflections of its stem, which are the last group.
-        const isRepeated =
-          group !== last && group.fields === last.fields && last.terms.includes(group.terms[0]!);
-        if (!isRepeated) yield* this.terms.collect(group, within, found);
+      for (const group of yield* this.terms.groupsOf(node)) {
+        yield* this.terms.collect(group, within, found);
       }
     } else if (node.kind === "range" || node.kind === "geo") {
       yield* this.#scanNumbers(node, within, found);

@@ -4,10 +4,11 @@ import { equalBytes } from "../../base/bytes.ts";
 import type { Field } from "../definition.ts";
 import type { Steps } from "../documents.ts";
 import type { SegmentView } from "../index/live-rows.ts";
-import { addAll, addRow, countRows, hasRow, isSubset, type RowSet } from "../index/row-sets.ts";
+import { directoryOf, isFrequent, OccurrenceReader } from "../index/occurrences.ts";
+import { addAll, addCommon, addRow, countRows, type RowSet } from "../index/row-sets.ts";
 import { STEM, WORD } from "../index/segment.ts";
 import { type Meter, sorted } from "../index/stepwise.ts";
-import { NO_TERM, OccurrenceReader, type TermTable } from "../index/term-table.ts";
+import { NO_TERM, type TermTable } from "../index/term-table.ts";
 import type { Match, QueryNode, TextFields } from "../query.ts";
 import { isNear, matchesWildcard } from "../text/patterns.ts";
 import { stemOf } from "../text/stems.ts";
@@ -29,16 +30,6 @@ export interface TermGroup {
   readonly fields: Uint8Array | null;
 }
 
-/** The occurrences of a term in a few rows. */
-interface Kept {
-  readonly within: RowSet;
-  readonly rows: Int32Array;
-  readonly places: Int32Array;
-}
-
-/** A query keeps the occurrences of this many terms, if finding them took this many bytes. */
-const KEPT_TERMS_MAX = 32;
-const KEPT_BYTES_MIN = 1_024;
 /** How many counts a view remembers, and the longest name of one. */
 const KNOWN_COUNTS_MAX = 512;
 const KNOWN_NAME_BYTES_MAX = 64;
@@ -52,7 +43,6 @@ export class SegmentTerms {
   readonly #table: TermTable;
   readonly #groups = new Map<TermNode, readonly TermGroup[]>();
   #cachedTerms = 0;
-  readonly #kept = new Map<number, Kept>();
 
   constructor(view: SegmentView, meter: Meter) {
     this.view = view;
@@ -76,37 +66,21 @@ export class SegmentTerms {
     return groups;
   }
 
-  /**
-   * Passes batches of live occurrences to `visit`, in `OccurrenceReader`'s arrays. They include
-   * those in `within`. If these are few, later scans of the same rows need not decode the term.
-   */
+  /** Passes batches of the occurrences in `within` to `visit`, in `OccurrenceReader`'s arrays. */
   *scan(
     term: number,
     visit: (count: number) => void,
     within: RowSet = this.view.rows,
   ): Steps<void> {
-    const { rows, places } = OccurrenceReader;
-    const kept = this.#kept.get(term);
-    if (kept !== undefined && isSubset(within, kept.within)) {
-      rows.set(kept.rows);
-      places.set(kept.places);
-      visit(kept.rows.length);
-      if (this.meter.spend(within.length + kept.rows.length)) yield;
-      return;
-    }
-    const reader = new OccurrenceReader(this.#table, term, within);
-    for (let isFirst = true; !reader.isDone; isFirst = false) {
+    const { segment, rows } = this.view;
+    const skips = within !== rows && isFrequent(segment, term);
+    const directory = skips ? yield* directoryOf(segment, term, this.meter) : null;
+    const reader = new OccurrenceReader(this.#table, term, within, directory);
+    if (this.meter.spend(40 + (skips ? within.length >> 2 : 0))) yield;
+    while (!reader.isDone) {
       const count = reader.read();
-      const isFew = isFirst && reader.isDone && reader.bytes > KEPT_BYTES_MIN + 4 * count;
-      if (isFew && this.#kept.size < KEPT_TERMS_MAX) {
-        this.#kept.set(term, {
-          within,
-          rows: rows.slice(0, count),
-          places: places.slice(0, count),
-        });
-      }
       visit(count);
-      if (this.meter.spend(40 + (reader.bytes >> 2) + 2 * count)) yield;
+      if (this.meter.spend(reader.decoded + count)) yield;
     }
   }
 
@@ -130,8 +104,7 @@ export class SegmentTerms {
     const fieldMask = (1 << this.view.segment.fieldBits) - 1;
     const add = (count: number): void => {
       for (let at = 0; at < count; at++) {
-        if (fields !== null && fields[places[at]! & fieldMask] === 0) continue;
-        if (hasRow(within, rows[at]!)) addRow(found, rows[at]!);
+        if (fields === null || fields[places[at]! & fieldMask] !== 0) addRow(found, rows[at]!);
       }
     };
     for (const term of terms) {
@@ -141,7 +114,10 @@ export class SegmentTerms {
         if (this.meter.spend(found.length)) yield;
         return;
       }
-      yield* this.scan(term, add, within);
+      if (fields === null && isFrequent(this.view.segment, term)) {
+        addCommon(found, within, (yield* directoryOf(this.view.segment, term, this.meter)).rows);
+        if (this.meter.spend(40 + (found.length >> 2))) yield;
+      } else yield* this.scan(term, add, within);
     }
   }
 
@@ -193,8 +169,7 @@ export class SegmentTerms {
     if (!node.isStemmed) return groups;
     // As in Redis, the word, its stem and the inflections of that stem each add to the score.
     const stem = stemOf(definition, text);
-    const hasUnstemmed = definition.fields.some((each) => each.type === "TEXT" && !each.isStemmed);
-    const stemmed = hasUnstemmed ? this.#flagsOf(node.fields, true) : fields;
+    const stemmed = this.#flagsOf(node.fields, true);
     if (stem !== text) groups.push(...this.#exactWord(stem, stemmed));
     const table = this.#table;
     const terms: number[] = [];
@@ -231,7 +206,7 @@ export class SegmentTerms {
       const field = fields[at]!;
       if (field.type === "TEXT" && (field.isStemmed || !mustBeStemmed)) flags[at] = 1;
     }
-    return flags;
+    return fields.every(({ type }, at) => type !== "TEXT" || flags[at] === 1) ? null : flags;
   }
 
   /** Scans for the terms that match a pattern. */

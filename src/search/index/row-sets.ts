@@ -43,16 +43,23 @@ export function countRows(set: RowSet): number {
   return count;
 }
 
-/** Whether `other` has all rows of `set`. */
-export function isSubset(set: RowSet, other: RowSet): boolean {
-  if (set === other) return true;
-  for (let at = 0; at < set.length; at++) if ((set[at]! & ~other[at]!) !== 0) return false;
-  return true;
+/** Adds the rows that both `left` and `right` have to `set`. It is faster if `left` is sparse. */
+export function addCommon(set: RowSet, left: RowSet, right: RowSet): void {
+  for (let at = 0; at < set.length; at++) if (left[at] !== 0) set[at]! |= left[at]! & right[at]!;
 }
 
 /** Adds the rows of `other` to `set`. */
 export function addAll(set: RowSet, other: RowSet): void {
   for (let at = 0; at < set.length; at++) set[at]! |= other[at]!;
+}
+
+/** Returns about one in `stride` rows. The golden ratio avoids any period that the data has. */
+export function sampleOf(set: RowSet, stride: number): RowSet {
+  const sample = new Uint32Array(set.length);
+  for (let row = nextRow(set, 0); row >= 0; row = nextRow(set, row + 1)) {
+    if ((Math.imul(row + 1, 0x9e37_79b1) >>> 0) * stride < 2 ** 32) addRow(sample, row);
+  }
+  return sample;
 }
 
 /** Returns a new set with the rows of `set` that `other` lacks. */

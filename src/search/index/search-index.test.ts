@@ -281,7 +281,7 @@ describe("a large segment", () => {
   test("finds the same scores in any order of words, and after a removal", () => {
     const { total, hits } = fixture.search("cats owl");
     expect([total, fixture.search('"cats owl"').total]).toEqual([6, 6]);
-    // A union is scored from all occurrences, and an intersection from those that it has kept.
+    // The union decodes all occurrences of `cats`, and the intersection skips most.
     const scores = new Map(fixture.search("cats|owl").hits.map(({ key, score }) => [key, score]));
     for (const { key, score } of hits) expect(score).toBe(scores.get(key));
     expect(fixture.search("(cats owl)|(cats dog)").total).toBe(2_501);

@@ -3,7 +3,6 @@
 import { Buffer } from "node:buffer";
 import { compareBytes, equalBytes } from "../../base/bytes.ts";
 import type { Steps } from "../documents.ts";
-import type { RowSet } from "./row-sets.ts";
 import { copyInto } from "./stepwise.ts";
 
 // A term is the offset of these numbers in `#terms`. Its first occurrences follow its text.
@@ -24,8 +23,6 @@ const OCCURRENCE_BYTES_MAX = 8;
 const JUMP_BYTES = 5;
 const FIRST_SLICE_BYTES = OCCURRENCE_BYTES_MAX + JUMP_BYTES;
 const SLICE_BYTES_MAX = 512;
-/** A reader decodes this many bytes of occurrences without a pause. */
-const BATCH_BYTES = 128 * 1024;
 const REHASHED_PER_STEP = 16_384;
 /** Up to this length, a loop copies faster than a native call. */
 const LOOP_BYTES_MAX = 64;
@@ -255,65 +252,4 @@ function putVarint(pool: Uint8Array, start: number, value: number): number {
   for (; rest >= 0x80; rest >>>= 7) pool[at++] = rest | 0x80;
   pool[at] = rest;
   return at + 1;
-}
-
-/** Reads the occurrences that a term has at the reader's creation, in a set of rows. */
-export class OccurrenceReader {
-  /** The current batch. All readers share these arrays, so use them before yielding. */
-  static readonly rows: Int32Array = new Int32Array(4_096);
-  static readonly places: Int32Array = new Int32Array(4_096);
-  isDone = false;
-  /** The bytes that the last batch was decoded from. */
-  bytes = 0;
-  readonly #pool: Buffer;
-  readonly #end: number;
-  readonly #within: RowSet;
-  #at: number;
-  #row = 0;
-
-  constructor(table: TermTable, term: number, within: RowSet) {
-    this.#pool = table.pool;
-    this.#at = table.endOf(term);
-    this.#end = table.tailOf(term);
-    this.#within = within;
-  }
-
-  /** Decodes the next batch, and returns its length, which can be 0. */
-  read(): number {
-    const { rows, places } = OccurrenceReader;
-    const pool = this.#pool;
-    const end = this.#end;
-    const within = this.#within;
-    const rowsEnd = 32 * within.length;
-    let at = this.#at;
-    let row = this.#row;
-    let count = 0;
-    let sliceStart = at;
-    let bytes = 0;
-    while (at < end && count < rows.length) {
-      let byte = pool[at++]!;
-      if (byte === 0) {
-        bytes += at - sliceStart;
-        at = pool[at]! | (pool[at + 1]! << 8) | (pool[at + 2]! << 16) | (pool[at + 3]! << 24);
-        sliceStart = at;
-        if (bytes >= BATCH_BYTES) break;
-        continue;
-      }
-      let value = byte & 0x7f;
-      for (let shift = 7; byte >= 0x80; shift += 7) value |= ((byte = pool[at++]!) & 0x7f) << shift;
-      row += value - 1;
-      if (row >= rowsEnd) break;
-      value = (byte = pool[at++]!) & 0x7f;
-      for (let shift = 7; byte >= 0x80; shift += 7) value |= ((byte = pool[at++]!) & 0x7f) << shift;
-      // A branch would be mispredicted, so the next occurrence overwrites an unwanted one.
-      rows[count] = row;
-      places[count] = value;
-      count += (within[row >>> 5]! >>> row) & 1;
-    }
-    this.isDone = at >= end || row >= rowsEnd;
-    this.bytes = bytes + at - sliceStart;
-    this.#at = at;
-    this.#row = row;
-    return count;
-  }
 }

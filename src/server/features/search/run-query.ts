@@ -10,7 +10,7 @@ import { RespWriter } from "../../../resp/writer.ts";
 import type { IndexDefinition } from "../../../search/definition.ts";
 import { SearchError, type Steps } from "../../../search/documents.ts";
 import { mergeHits } from "../../../search/evaluate/merge-hits.ts";
-import { fetchPage, fromOffset } from "../../../search/evaluate/pages.ts";
+import { fetchPage, fromOffset, isDeep } from "../../../search/evaluate/pages.ts";
 import { needsTermCounts, sumTermCounts } from "../../../search/evaluate/run-query.ts";
 import { describeFault, INTERNAL_ERROR } from "../../../search/faults.ts";
 import type { HitWindow, ShardHits, ShardQuery, TermCounts } from "../../../search/query.ts";
@@ -98,7 +98,9 @@ export function searchCommand(
 
 /** Returns the arguments from `from` on, with one character per byte. */
 export function wordsOf(args: Args, from: number): string[] {
-  return Array.from({ length: args.count - from }, (_, at) => args.text(from + at));
+  const words: string[] = [];
+  for (let at = from; at < args.count; at++) words.push(args.text(at));
+  return words;
 }
 
 /**
@@ -186,7 +188,7 @@ export async function fetchHits(
       ),
     );
   const hasWindows = level.supports("searchWindows");
-  if (backend.search.shardCount === 1) {
+  if (backend.search.shardCount === 1 && !isDeep(shardQuery)) {
     const answers = await ask(hasWindows ? { count, skip: offset } : undefined);
     // The only shard may have split in the meantime.
     if (answers.length === 1) return fromOffset(await merge(answers), hasWindows ? 0 : offset);
@@ -197,7 +199,7 @@ export async function fetchHits(
   }
   const askAll = async (window?: HitWindow): Promise<ShardHits> => merge(await ask(window), window);
   if (!hasWindows) return fromOffset(await askAll(), offset);
-  return fetchPage(shardQuery, backend.search.shardCount, askAll);
+  return fetchPage(shardQuery, askAll);
 }
 
 function* sumAnswers(answers: readonly Uint8Array[]): Steps<TermCounts> {
