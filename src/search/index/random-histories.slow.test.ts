@@ -2,13 +2,14 @@
 import { afterEach, expect, test } from "vitest";
 import { changeLimits } from "../../base/limits/limits.ts";
 import { SimRandom } from "../../platform/simulated/sim-random.ts";
+import type { IndexDefinition } from "../definition.ts";
 import type { Order, QueryNode, ShardQuery } from "../query.ts";
 import { parseDefinition } from "../syntax/definition-syntax.ts";
 import { SearchIndex } from "./search-index.ts";
 import { ScanModel } from "./testing/scan-model.ts";
-import { documentOf, finish, search, type Values } from "./testing/test-index.ts";
+import { documentOf, finish, search, utf8, type Values } from "./testing/test-index.ts";
 
-const definition = parseDefinition(
+const escaping = parseDefinition(
   `ON JSON STOPWORDS 2 the of SCHEMA $.title AS title TEXT WEIGHT 1.7 SORTABLE
   $.body AS body TEXT WEIGHT 0.3 $.plain AS plain TEXT NOSTEM $.tags[*] AS tags TAG INDEXMISSING
   $.size AS size NUMERIC INDEXMISSING $.place AS place GEO
@@ -16,7 +17,10 @@ const definition = parseDefinition(
   $.long AS long VECTOR HNSW 6 TYPE FLOAT32 DIM 65 DISTANCE_METRIC L2`.split(/\s+/),
 );
 const [TAGS, SIZE, PLACE, VECTOR, LONG] = [3, 4, 5, 6, 7];
-const WORDS = "run runs Running runner cat cats cart the of dog dogs a1 walk walked".split(" ");
+const WORDS = [
+  ..."run runs Running runner cat cats cart the of dog dogs a1 walk walked".split(" "),
+  ..."Café cafe\u0301s cafe КОТ кот 猫 狗".split(" "),
+];
 const MATCHES = ["exact", "prefix", "suffix", "infix", "wildcard"] as const;
 const SCORERS = [
   "BM25STD",
@@ -46,7 +50,8 @@ class Dice {
 
   document(): Values {
     const { below, flip, pick, some } = this;
-    const text = (): string => some(9, () => pick(WORDS)).join(pick([" ", ", ", "-"]));
+    const text = (): string =>
+      some(9, () => pick(WORDS)).join(pick([" ", ", ", "-", "’", "\u00a0", "😀", "猫"]));
     const values = {
       title: text(),
       body: flip() ? text() : some(3, text),
@@ -64,13 +69,17 @@ class Dice {
     const match = this.flip() ? "exact" : this.pick(MATCHES);
     const word = this.pick(WORDS);
     if (match === "wildcard") return { text: this.pick(["r*n*", "?a*", "*s", "c??", "*"]), match };
-    return { text: match === "exact" ? word : word.slice(this.below(2), 3), match };
+    return {
+      text: utf8(match === "exact" ? word : word.slice(this.below(word.length > 1 ? 2 : 1), 3)),
+      match,
+    };
   }
 
   word(): QueryNode {
     const { below, flip, pick, some } = this;
     const fields = flip() ? null : some(2, () => below(3));
-    if (below(8) === 0) return { kind: "fuzzy", fields, text: pick(WORDS), edits: 1 + below(3) };
+    if (below(8) === 0)
+      return { kind: "fuzzy", fields, text: utf8(pick(WORDS)), edits: 1 + below(3) };
     return { kind: "word", fields, ...this.pattern(), isStemmed: flip() };
   }
 
@@ -144,8 +153,13 @@ class Dice {
 class History {
   readonly documents = new Map<string, Values>();
   readonly deadlines = new Map<string, number>();
-  readonly shards = [new SearchIndex(definition)];
-  readonly #owners = Array.from({ length: SLOTS }, () => this.shards[0]!);
+  readonly shards: SearchIndex[];
+  readonly #owners: SearchIndex[];
+
+  constructor(definition: IndexDefinition) {
+    this.shards = [new SearchIndex(definition)];
+    this.#owners = Array.from({ length: SLOTS }, () => this.shards[0]!);
+  }
 
   change(dice: Dice): void {
     const key = dice.key();
@@ -176,7 +190,7 @@ class History {
   }
 
   put(index: SearchIndex, key: string): void {
-    const document = documentOf(definition, this.documents.get(key)!);
+    const document = documentOf(index.definition, this.documents.get(key)!);
     finish(index.put(key, slotOf(key), this.deadlines.get(key)!, document));
   }
 }
@@ -185,7 +199,9 @@ afterEach(() => changeLimits({}));
 
 test.each([4, 5, 33, 70, 65_536])("segments of %i rows answer like a full scan", (rows) => {
   const dice = new Dice(rows);
-  const history = new History();
+  const definition: IndexDefinition =
+    rows % 2 === 0 ? escaping : { ...escaping, isPlainText: true };
+  const history = new History(definition);
   let matches = 0;
   for (let round = 0; round < 10; round++) {
     const documents = new Map(history.documents);

@@ -1,4 +1,5 @@
 // Answers queries by reading every JSON document. Of the index, it uses only the rank of a vector.
+import { Buffer } from "node:buffer";
 import { stem } from "porter2";
 import { limits } from "../../../base/limits/limits.ts";
 import type { IndexDefinition, TextField, VectorField } from "../../definition.ts";
@@ -21,7 +22,14 @@ type WordNode = Extract<QueryNode, { kind: "word" | "fuzzy" }>;
 /** The words that are scored as one term, and whether `NOSTEM` fields are excluded. */
 type Term = readonly [has: (text: string) => boolean, needsStems: boolean];
 
-const stemOf = (word: string): string => (word.length < 4 ? word : stem(word));
+/** A Chinese character, or any other word. */
+const WORD = /\p{sc=Han}|(?:(?!\p{sc=Han})[\p{L}\p{N}\p{M}_])+/gu;
+
+const decoded = (bytes: string): string => Buffer.from(bytes, "latin1").toString();
+const stemOf = (word: string): string => {
+  const bytes = Buffer.from(word).toString("latin1");
+  return bytes.length < 4 ? word : decoded(stem(bytes));
+};
 const sum = (values: readonly number[]): number => values.reduce((a, b) => a + b, 0);
 
 function fits(text: string, pattern: string, match: Match): boolean {
@@ -67,7 +75,7 @@ export class ScanModel {
         let position = 0;
         return (type === "TEXT" ? (values[field] as string[]) : []).flatMap((value) => {
           position += 99;
-          return (value.toLowerCase().match(/\w+/g) ?? [])
+          return (this.#folded(value).match(WORD) ?? [])
             .filter((text) => !stopWords!.includes(text))
             .map((text) => ({ text, field, position: position++ }));
         });
@@ -120,6 +128,11 @@ export class ScanModel {
       .map((value) => [value, values.filter((each) => each === value).length]);
   }
 
+  #folded(text: string): string {
+    const parts = text.toLowerCase().normalize("NFD");
+    return (this.#definition.isPlainText ? parts.replaceAll(/\p{M}/gu, "") : parts).normalize();
+  }
+
   #matches(node: QueryNode, row: Row): boolean {
     const values = "field" in node ? row.values[node.field]! : [];
     switch (node.kind) {
@@ -141,7 +154,7 @@ export class ScanModel {
         return this.#wordsOf(node, row).length > 0;
       case "tags":
         return (values as string[]).some((tag) =>
-          node.tags.some(({ text, match }) => fits(tag, text, match)),
+          node.tags.some(({ text, match }) => fits(tag, decoded(text), match)),
         );
       case "range":
         return (values as number[]).some(
@@ -185,7 +198,7 @@ export class ScanModel {
   }
 
   #findTerms(node: WordNode): Term[] {
-    const word = node.text.toLowerCase();
+    const word = this.#folded(decoded(node.text));
     const exactly = (text: string): Term => [(other) => other === text, false];
     if (node.kind === "fuzzy" || node.match !== "exact") {
       const all = [...new Set(this.rows.flatMap(({ words }) => words.map(({ text }) => text)))];
