@@ -5,6 +5,7 @@ import { changeLimits } from "../../base/limits/limits.ts";
 import { SimRandom } from "../../platform/simulated/sim-random.ts";
 import { SearchIndex } from "../index/search-index.ts";
 import { documentOf, finish, search, utf8, type Values } from "../index/testing/test-index.ts";
+import { QueryMemory } from "../query-memory.ts";
 import { parseDefinition } from "../syntax/definition-syntax.ts";
 import { parseSearch } from "../syntax/search-syntax.ts";
 import { Highlighter } from "./highlights.ts";
@@ -13,7 +14,13 @@ const HASH = "PLAINTEXT SCHEMA t TEXT u AS other TEXT NOSTEM g TAG";
 const JSON_INDEX = "ON JSON SCHEMA $.t AS t TEXT";
 
 /** Marks a document, whether or not the query finds it. */
-function run(schema: string, values: Values, query: string, options: string) {
+function run(
+  schema: string,
+  values: Values,
+  query: string,
+  options: string,
+  memory = new QueryMemory(),
+) {
   const definition = parseDefinition(schema.split(" "));
   const index = new SearchIndex(definition);
   finish(index.put("a", 0, Infinity, documentOf(definition, values)));
@@ -21,7 +28,7 @@ function run(schema: string, values: Values, query: string, options: string) {
   const { shardQuery, markup } = parseSearch([utf8(query), ...rest], definition);
   const [documents, shards] = [new Map([["a", values]]), [index.snapshot()]];
   const [hit] = search(shards, documents, parseSearch(["*", ...rest], definition).shardQuery).hits;
-  const steps = new Highlighter(definition, shardQuery, markup!).apply(hit!.fields);
+  const steps = new Highlighter(definition, shardQuery, markup!, memory).apply(hit!.fields);
   let [step, pauses] = [steps.next(), 0];
   for (; step.done !== true; step = steps.next()) pauses++;
   const texts = step.value.map(([name, value]) => [name, Buffer.from(value).toString()] as const);
@@ -109,9 +116,11 @@ test("marks exactly the documents that match, and changes nothing else", () => {
   expect(found).toBeGreaterThan(15);
 });
 
-test("a long text is marked in steps, and its tags are limited", () => {
+test("a long text is marked in steps, and its memory and tags are limited", () => {
   const t = "go ".repeat(20_000);
   expect(run(HASH, { t }, "go", "HIGHLIGHT").pauses).toBeGreaterThan(30);
+  const memory = new QueryMemory({ usedBytes: 0, limitBytes: 100_000 });
+  expect(() => run(HASH, { t }, "go", "HIGHLIGHT", memory)).toThrow("the query needs more than");
   changeLimits({ searchMarkupBytesMax: 1_000 });
   expect(() => marked(t.slice(0, 3_000), "go")).toThrow("can add at most");
 });

@@ -9,6 +9,7 @@ import { SearchError, type Steps } from "../documents.ts";
 import { jsonString } from "../index/field-values.ts";
 import { countBits } from "../index/row-sets.ts";
 import { ascending, Meter, sorted } from "../index/stepwise.ts";
+import type { QueryMemory } from "../query-memory.ts";
 import type { ShardQuery } from "../query.ts";
 import type { Markup, Summary, Tags } from "../syntax/markup-syntax.ts";
 import { type MarkedWords, WordMatcher } from "./word-matcher.ts";
@@ -18,6 +19,8 @@ const BACKSLASH = 0x5c;
 const OPEN_BRACE = 0x7b;
 /** It exceeds the number of words in a value. */
 const WORD_SPAN = 2 ** 22;
+/** The memory for marking one byte of a text. */
+const WORKING_BYTES = 16;
 
 type Field = readonly [name: string, value: Uint8Array];
 /** The first word of a fragment, and the one after its last. */
@@ -30,10 +33,28 @@ interface Task {
   readonly summary: Summary | null;
 }
 
+/** Collects text. One long chain of strings would take many times the memory of its bytes. */
+class Pieces {
+  readonly #chunks: Buffer[] = [];
+  #rest = "";
+
+  add(text: string): void {
+    this.#rest += text;
+    if (this.#rest.length < 4_096) return;
+    this.#chunks.push(Buffer.from(this.#rest, "latin1"));
+    this.#rest = "";
+  }
+
+  join(): Buffer {
+    return Buffer.concat([...this.#chunks, Buffer.from(this.#rest, "latin1")]);
+  }
+}
+
 export class Highlighter {
   readonly #definition: IndexDefinition;
   readonly #request: ShardQuery;
   readonly #markup: Markup;
+  readonly #memory: QueryMemory;
   readonly #meter = new Meter();
   readonly #paths: ReadonlyMap<string, string>;
   /** The indexed text fields of each path. */
@@ -41,7 +62,13 @@ export class Highlighter {
   #matcher: WordMatcher | null = null;
   #addedBytes = 0;
 
-  constructor(definition: IndexDefinition, request: ShardQuery, markup: Markup) {
+  constructor(
+    definition: IndexDefinition,
+    request: ShardQuery,
+    markup: Markup,
+    memory: QueryMemory,
+  ) {
+    this.#memory = memory;
     this.#definition = definition;
     this.#request = request;
     this.#markup = markup;
@@ -95,20 +122,22 @@ export class Highlighter {
 
   /** Treats each string of a JSON array as a text. An object makes the value invalid. */
   *#array(json: Uint8Array, task: Task): Steps<Uint8Array> {
-    let result = "";
+    const result = new Pieces();
     let copied = 0;
     for (let at = 0; at < json.length && json[at] !== OPEN_BRACE; at++) {
       if (json[at] !== QUOTE) continue;
       const start = at++;
       for (; at < json.length && json[at] !== QUOTE; at++) if (json[at] === BACKSLASH) at++;
       const text = yield* this.#text(jsonString(json.subarray(start, at + 1))!, task);
-      result += latin1(json.subarray(copied, start)) + JSON.stringify(latin1(text));
+      result.add(latin1(json.subarray(copied, start)) + JSON.stringify(latin1(text)));
       copied = at + 1;
     }
-    return Buffer.from(result + latin1(json.subarray(copied)), "latin1");
+    result.add(latin1(json.subarray(copied)));
+    return result.join();
   }
 
   *#text(text: Uint8Array, { fields, tags, summary }: Task): Steps<Uint8Array> {
+    this.#memory.allocate(WORKING_BYTES * text.length);
     const words = yield* this.#matcher!.mark(text, fields);
     const { starts, ends, marks } = words;
     const fragments = summary === null ? [] : yield* fragmentsOf(words, summary, this.#meter);
@@ -119,26 +148,28 @@ export class Highlighter {
     );
     if (fragments.length === 0) fragments.push([0, head]);
     const source = latin1(text);
-    let result = "";
+    const result = new Pieces();
     for (const [first, end] of fragments) {
       let copied = first === 0 ? 0 : starts[first]!;
-      for (let at = first; at < end && tags !== null; at++) {
+      for (let at = first; at < end; at++) {
         if (this.#meter.spend(marks[at] === 0 ? 1 : 40)) yield;
-        if (marks[at] === 0) continue;
+        if (tags === null || marks[at] === 0) continue;
         const start = starts[at]!;
         // Characters of a script without spaces share their tags.
         while (at + 1 < end && marks[at + 1] !== 0 && starts[at + 1] === ends[at]) at++;
-        result += source.slice(copied, start) + this.#added(tags.open);
-        result += source.slice(start, (copied = ends[at]!)) + this.#added(tags.close);
+        result.add(source.slice(copied, start) + this.#added(tags.open));
+        result.add(source.slice(start, (copied = ends[at]!)) + this.#added(tags.close));
       }
-      result += source.slice(copied, end === marks.length ? text.length : ends[end - 1]);
-      result += this.#added(separator);
+      result.add(source.slice(copied, end === marks.length ? text.length : ends[end - 1]));
+      result.add(this.#added(separator));
       if (this.#meter.spend(200)) yield;
     }
-    return Buffer.from(result, "latin1");
+    this.#memory.free(WORKING_BYTES * text.length);
+    return result.join();
   }
 
   #added(text: string): string {
+    this.#memory.allocate(text.length);
     this.#addedBytes += text.length;
     if (this.#addedBytes <= limits.searchMarkupBytesMax) return text;
     const most = limitText(limits.searchMarkupBytesMax);

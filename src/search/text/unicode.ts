@@ -59,6 +59,7 @@ class Tables {
     }
     for (const [code, all] of rowsOf(COMPOSITES).sort((a, b) => a[1].length - b[1].length)) {
       parts.set(code, all);
+      kinds[all.at(-1)!]! |= VARIES;
       const first = all.slice(0, -1).reduce((left, right) => pairs.get(left * CODES + right) ?? 0);
       if (first !== 0) pairs.set(first * CODES + all.at(-1)!, code);
     }

@@ -20,17 +20,17 @@ const DEFAULT_STOP_WORDS: ReadonlySet<string> = new Set(
 );
 const stopWordSets = new WeakMap<IndexDefinition, ReadonlySet<string>>();
 
-// The roles of bytes.
-const IN_WORD = 0;
-const BETWEEN_WORDS = 1;
-const ESCAPE = 2;
-const MULTIBYTE = 3;
+// The role of a byte is one of these, or its lower case if it is an ASCII character of a word.
+const BETWEEN_WORDS = 0x80;
+const ESCAPE = 0x81;
+const MULTIBYTE = 0x82;
 
 function rolesOf(letters: RegExp, escape = ""): Uint8Array {
   return Uint8Array.from({ length: 256 }, (_, byte) => {
     const character = String.fromCharCode(byte);
     if (byte >= 0x80) return MULTIBYTE;
-    return character === escape ? ESCAPE : letters.test(character) ? IN_WORD : BETWEEN_WORDS;
+    if (character === escape) return ESCAPE;
+    return letters.test(character) ? character.toLowerCase().charCodeAt(0) : BETWEEN_WORDS;
   });
 }
 
@@ -118,11 +118,16 @@ export class WordReader {
       this.from = at;
       this.isUnspaced = false;
     } else if (this.isUnspaced) roles = AFTER_UNSPACED;
+    // Most words need only this loop, which is faster than the next.
+    for (const stop = Math.min(end, at + word.length - length); at < stop; at++) {
+      const byte = roles[text[at]!]!;
+      if (byte >= BETWEEN_WORDS) break;
+      word[length++] = byte;
+    }
     for (; at < end; at++) {
-      let byte = text[at]!;
-      const role = roles[byte];
-      if (role === BETWEEN_WORDS) break;
-      if (role === MULTIBYTE) {
+      let byte = roles[text[at]!]!;
+      if (byte === BETWEEN_WORDS) break;
+      if (byte === MULTIBYTE) {
         const code = unicode.codeAt(text, at);
         const last = at + unicode.sizeOf(code) - 1;
         const own = unicode.kindOf(code);
@@ -140,12 +145,12 @@ export class WordReader {
         if (length + 4 > word.length) word = this.#grow();
         while (at < last) word[length++] = text[at++]!;
         byte = text[at]!;
-      } else if (role === ESCAPE) {
+      } else if (byte === ESCAPE) {
         if (at + 1 === text.length || text[at + 1]! >= 0x80) continue;
-        byte = text[++at]!;
+        byte = SYNTAXES.literal[text[++at]!]!;
       }
       if (length === word.length) word = this.#grow();
-      word[length++] = byte >= 0x41 && byte <= 0x5a ? byte + 0x20 : byte;
+      word[length++] = byte;
     }
     this.at = at;
     const isFinished = at < end || at >= text.length;

@@ -13,7 +13,14 @@ import type { SessionCommand } from "../../core/command-entry.ts";
 import type { LateReply } from "../../core/deferred-replies.ts";
 import type { Session } from "../../core/session.ts";
 import { queryWordsOf } from "./default-dialect.ts";
-import { encodeReply, fetchHits, findIndex, READS_INDEX, searchCommand } from "./run-query.ts";
+import {
+  encodeReply,
+  fetchHits,
+  findIndex,
+  queryOf,
+  READS_INDEX,
+  searchCommand,
+} from "./run-query.ts";
 
 type ReturnedField = readonly [name: string, value: Uint8Array];
 
@@ -27,9 +34,10 @@ async function search(session: Session, args: Args): Promise<LateReply> {
   const request = parseSearch(words, index.definition);
   if (request.markup !== null && !session.server.level.supports("textOptions"))
     throw new SearchError(UPGRADE_REQUIRED);
+  const { markup, shardQuery } = request;
+  const found = await fetchHits(session, index, "search", words, shardQuery);
   const marker =
-    request.markup && new Highlighter(index.definition, request.shardQuery, request.markup);
-  const found = await fetchHits(session, index, "search", words, request.shardQuery);
+    markup && new Highlighter(index.definition, shardQuery, markup, queryOf(session).memory);
   return encodeReply(session, (reply) => writeResults(request, found, marker, reply));
 }
 
