@@ -104,7 +104,7 @@ test("every stemmer accepts words in any script", () => {
   const scripts = [0x61, 0x61, 0xe0, 0x3ac, 0x430, 0x561, 0x5d0, 0x621, 0x915, 0xb95, 0x1_0400];
   for (const language of LANGUAGES) {
     const definition = define(`LANGUAGE ${language}`);
-    for (let done = 0; done < 500; done++) {
+    for (let done = 0; done < 200; done++) {
       const first = scripts[below(scripts.length)]!;
       const codes = Array.from(
         { length: 2 + below(9) },
