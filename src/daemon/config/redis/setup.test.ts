@@ -3,7 +3,7 @@ import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { dirname, join } from "node:path";
 import { Command } from "commander";
-import { afterAll, expect, test } from "vitest";
+import { afterAll, expect, onTestFinished, test } from "vitest";
 import { EMPTY_MEMBER_LIST } from "../../../cluster/membership/member-list.ts";
 import { encodeCacheFile } from "../../../cluster/membership/member-list-cache.ts";
 import { resolveServerConfig, type ServerConfig } from "../server-config.ts";
@@ -154,6 +154,13 @@ test.each([
 ])('`redis-server --save "" %s` with %j has temporary data: %s', async (flags, env, expected) => {
   const { redis } = await parse(["--save", "", ...flags.split(" ")], env, true);
   expect(redis?.isTemporary).toBe(expected);
+});
+
+test('`redis-server --save ""` does not abandon the data of an earlier release', async () => {
+  const before = process.cwd();
+  onTestFinished(() => process.chdir(before));
+  process.chdir(dirname(dirname(write("earlier/data/kvorum.json"))));
+  await expect(parse(["--save", ""], {}, true)).rejects.toThrow("Add --data ./data to use it");
 });
 
 test("a file overrides the defaults of an image, but does not abandon a node's data", async () => {

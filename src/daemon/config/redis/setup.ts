@@ -1,11 +1,12 @@
 // Applies Redis directives to a node's settings in their order, and then resolves those that depend
 // on each other. directives.ts decides what each one does.
 import { randomUUID } from "node:crypto";
-import { realpathSync } from "node:fs";
+import { existsSync, realpathSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join, resolve } from "node:path";
 import { InvalidArgumentError } from "commander";
 import { closestOf } from "../../../base/closest-name.ts";
+import { IDENTITY_FILE } from "../../../cluster/data-dir/identity.ts";
 import type { ConfiguredUser } from "../../../server/core/users.ts";
 import { isLoopback } from "../../../server/loopback.ts";
 import { CommandTable, dataCommands } from "../../../commands/table.ts";
@@ -14,7 +15,7 @@ import { features, serverCommands } from "../../../server/server.ts";
 import { splitAddress } from "../addresses.ts";
 import { readText } from "../config-file.ts";
 import { badConfig, type GivenValue, type ServerSetting } from "../setting.ts";
-import { serverSettings } from "../settings.ts";
+import { DEFAULT_DATA_DIRECTORY, serverSettings } from "../settings.ts";
 import { DEFAULT_REDIS_FILES, type RedisFiles } from "./data-files.ts";
 import { ANNOUNCE_DIRECTIVES, directiveNames, ruleOf } from "./directives.ts";
 import { type Directive, includedFiles, parseAclFile, parseDirectives } from "./syntax.ts";
@@ -263,6 +264,13 @@ export class RedisSetup {
     if (!isRedisServer || LASTING_SETTINGS.some((name) => this.values.has(name))) {
       this.differences.add("all data is stored on disk and survives a restart");
       return false;
+    }
+    if (existsSync(join(DEFAULT_DATA_DIRECTORY, IDENTITY_FILE))) {
+      throw badConfig(
+        `save "" starts an empty, temporary database, but ${resolve(DEFAULT_DATA_DIRECTORY)} has ` +
+          `the data of a node. Add --data ${DEFAULT_DATA_DIRECTORY} to use it, or start the ` +
+          "server in another working directory",
+      );
     }
     const value = join(tmpdir(), `kvorum-${randomUUID()}`);
     this.values.set("data", { value, source: this.#last.get("save")!.source });
