@@ -1,6 +1,7 @@
 // Encodes and decodes an operation: one command as it is forwarded and stored in a Raft log entry.
 // The layout is in docs/internals/entry-format.md.
 import { copyBytes } from "../../base/bytes.ts";
+import { noteDropped } from "../../base/dropped-memory.ts";
 import { Slab, SLAB_ITEM_BYTES_MAX } from "../../base/slab.ts";
 import { DbError } from "../../base/errors.ts";
 import type { BufferPool } from "../../base/buffer-pool.ts";
@@ -139,10 +140,12 @@ export class OperationBuffer {
 
   /** Switches to other memory. The previous memory returns to the pool unless it is shared. */
   #use(bytes: Buffer, view: DataView): void {
+    const { length } = this.bytes;
     if (!this.#isShared) this.#memory?.release(this.bytes);
     this.#isShared = false;
     this.bytes = bytes;
     this.view = view;
+    if (length > HUGE_BYTES_MIN && !this.#memory) noteDropped(length);
   }
 }
 

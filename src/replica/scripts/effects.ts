@@ -100,6 +100,12 @@ export class Effects {
     this.dropMessages();
   }
 
+  /** Frees the memory of the writes, which would otherwise stay until the next script runs. */
+  dropWrites(): void {
+    this.#count = 0;
+    this.#operations.recycle();
+  }
+
   /** A retry of the operation looks for its reply at its first key, which it may not write. */
   setReplySlot({ bytes, view }: OperationBuffer, at: number): void {
     this.#replySlot = firstSlotOfEncoded(bytes, view, at);

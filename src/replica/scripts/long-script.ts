@@ -152,6 +152,8 @@ export class LongScript {
         "a long script yields an entry unless its slice ends",
       );
       this.#sealed = sealed;
+      this.#engine.dropProgress();
+      this.#runner.effects.dropWrites();
     } catch (error) {
       if (!(error instanceof SliceEnded)) throw error;
     }

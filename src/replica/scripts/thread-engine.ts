@@ -122,6 +122,11 @@ export class ThreadEngine implements FunctionEngine {
     this.#sliceStartMs = this.#clock.monotonicMs();
   }
 
+  /** Drops the scripts' saved writes, after the last slice. */
+  dropProgress(): void {
+    for (const { operations } of this.#runs) operations.recycle();
+  }
+
   get #isSlow(): boolean {
     return this.#replayedMs > this.#replayMsMax;
   }
