@@ -221,6 +221,7 @@ const REMOVALS: readonly Row[] = [
   ["LPOP with a token", one("KV.ONCE", "t1", "LPOP", "list", 1e6), /^OOM .* its reply/],
   ["LPOP of a few large elements", one("LPOP", "list", 128), LOST],
   ["LMPOP", one("LMPOP", 1, "list", "LEFT", "COUNT", 1e6), LOST],
+  ["BLMPOP", one("BLMPOP", 0, 1, "list", "LEFT", "COUNT", 1e6), LOST],
   ["GETDEL", one("GETDEL", "string"), LOST],
   [
     "a renamed list in MULTI",

@@ -6,7 +6,7 @@ import { appliedCommands } from "../../../commands/internal/applied-commands.ts"
 import { argsOf, argumentsOf } from "../../../resp/args-builder.ts";
 import type { Timer } from "../../../platform/clock.ts";
 import type { Args } from "../../../resp/args.ts";
-import type { ReplyWriter } from "../../../resp/reply-writer.ts";
+import type { ReplyRecipient, ReplyWriter } from "../../../resp/reply-writer.ts";
 import { unlessCorrupt } from "../../../storage/disk/value-log.ts";
 import { RawReplyTarget } from "../../core/backend.ts";
 import type { CommandEntry } from "../../core/command-entry.ts";
@@ -146,13 +146,23 @@ type Settle = (waiter: BlockedClient, reply: Uint8Array) => void;
  */
 export class Attempts extends RawReplyTarget {
   readonly #settle: Settle;
+  readonly #recipient: ReplyRecipient;
   /** The attempts in flight, in order of their sequence numbers. */
   readonly #open = new Map<number, BlockedClient>();
   #next = 0;
 
-  constructor(protocol: number, sessionId: number, settle: Settle) {
+  constructor(protocol: number, sessionId: number, settle: Settle, recipient: ReplyRecipient) {
     super(protocol, sessionId);
     this.#settle = settle;
+    this.#recipient = recipient;
+  }
+
+  override get replyBytesMax(): number | undefined {
+    return this.#recipient.replyBytesMax;
+  }
+
+  onLongReply(): void {
+    this.#recipient.onLongReply?.();
   }
 
   get acknowledged(): number {

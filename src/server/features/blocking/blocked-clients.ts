@@ -71,8 +71,8 @@ export class BlockedClients implements FeaturePart {
       else server.scheduler.after(WORKER_RETRY_MS, () => this.#retry(waiter, reply));
     };
     this.#attempts = [
-      new Attempts(2, identities.allocate("waitingClientsResp2"), settle),
-      new Attempts(3, identities.allocate("waitingClientsResp3"), settle),
+      new Attempts(2, identities.allocate("waitingClientsResp2"), settle, server),
+      new Attempts(3, identities.allocate("waitingClientsResp3"), settle, server),
     ];
   }
 

@@ -69,6 +69,10 @@ class FlushRequest extends RawReplyTarget {
     return this.#target.failures;
   }
 
+  override get replyBytesMax(): number {
+    return this.#session.replyBytesMax;
+  }
+
   get shardScope(): readonly number[] | null {
     return this.#target.shardScope ?? null;
   }
