@@ -97,6 +97,19 @@ test.each([
   expect(end(":7")).toBe(":7");
 });
 
+test.each([
+  ["before", "NOSUCH", ""],
+  ["after", "", "NOSUCH"],
+])("bad input %s a worker's command fails is answered in order", (_, early, late) => {
+  client.ask(HEARTBEAT);
+  client.ask(early);
+  tester.backend.open.shift()!.fail(DOWN);
+  client.ask(late);
+  tester.advance(WORKER_RETRY_MS);
+  expect(end(":1")).toMatch(/^:1 -ERR unknown command/);
+  expect(client.ask("PING")).toBe("+PONG");
+});
+
 test("the wait ends when the worker disconnects", () => {
   client.ask(HEARTBEAT);
   client.finish();

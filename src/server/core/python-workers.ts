@@ -113,8 +113,11 @@ export class WorkerConnection {
       this.#resubmit = () =>
         server.backend.submit(command, isWrite, database, copy, target, order.renumber());
     }
-    if (this.isWorker) holds.keepReading();
     server.backend.submit(command, isWrite, database, args, target, sequence);
+    if (!this.isWorker || order.open === 0) return;
+    // Bad input is answered without `admit`, and would take the sequence number of a retry.
+    holds.awaitReplies();
+    holds.keepReading();
   }
 
   /** Whether a failure is withheld, so that the operation, which has not run, can be retried. */
