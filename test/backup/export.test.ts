@@ -149,6 +149,9 @@ describe.skipIf(!isInstalled("redis-server")).each(ENGINES)("%s", (engine) => {
     expect((await run(lab, "export", join(server.data, "dump.rdb"), ...login)).output).toContain(
       "is the data directory of a node",
     );
+    expect((await run(lab, "export", join(server.data, "monday.rdb"), ...login)).output).toContain(
+      "kv.backup",
+    );
     expect((await run(lab, "export", file, ...login, "--at", "1m ago")).output).toContain("--from");
     expect([...readdirSync(work), ...readdirSync(dirname(file))]).toEqual(["dump.rdb"]);
     expect(readFileSync(file, "utf8")).toBe("an earlier one");

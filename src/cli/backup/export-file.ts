@@ -11,10 +11,11 @@ import {
   statSync,
   writeSync,
 } from "node:fs";
-import { dirname, join, resolve } from "node:path";
+import { basename, dirname, join, resolve } from "node:path";
 import { isatty } from "node:tty";
 import { codeOf, DbError } from "../../base/errors.ts";
 import { IDENTITY_FILE } from "../../cluster/data-dir/identity.ts";
+import { DEFAULT_REDIS_FILES } from "../../daemon/config/redis/data-files.ts";
 
 /** The file name that selects standard output. */
 export const STANDARD_OUTPUT = "-";
@@ -49,11 +50,14 @@ export class ExportFile {
         );
       }
       const final = found === undefined ? resolve(name) : realpathSync(name);
-      if (existsSync(join(dirname(final), IDENTITY_FILE))) {
+      const isRedisFile = [DEFAULT_REDIS_FILES.rdb, DEFAULT_REDIS_FILES.aof].includes(
+        basename(final),
+      );
+      if (isRedisFile && existsSync(join(dirname(final), IDENTITY_FILE))) {
         throw new DbError(
           "NOT_WRITABLE",
           `${dirname(final)} is the data directory of a node, which does not start beside files ` +
-            "of Redis: export to another directory",
+            "of Redis: choose another directory or file name",
         );
       }
       const temporary = `${final}.${process.pid}.part`;
