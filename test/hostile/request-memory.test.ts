@@ -232,6 +232,16 @@ const REMOVALS: readonly Row[] = [
   ["a short reply", one("RPOP", "list", 1_000), null],
 ];
 
+/** These replies exceed the output buffer, but not the size up to which a reply is built. */
+const SPREAD_REMOVALS: readonly Row[] = [
+  ["LPOP", "list", 120],
+  ["GETDEL", "string"],
+].map((removal) => [
+  `${removal[0]} across shards`,
+  () => multi(removal, ...times(8, (at) => ["SET", `new:${at}`, 1])),
+  /had no effect/,
+]);
+
 function* removableData(): Generator<Command> {
   for (let at = 0; at < 128; at++) yield ["RPUSH", "list", Buffer.alloc(1.125 * MIB)];
   yield ["RPUSH", "list", ...times(10_000, () => "x")];
@@ -275,6 +285,7 @@ const LAYOUTS = [
     rows: COLD_READS,
   },
   { ...UNLIMITED, name: "no memory limit" },
+  { ...UNLIMITED, name: "shards without a memory limit", shards: 4, rows: SPREAD_REMOVALS },
   ...repeats(
     swept("one shard", 1, 1, "memory"),
     swept("a follower", 3, 1, "memory"),

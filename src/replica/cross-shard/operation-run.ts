@@ -23,6 +23,7 @@ import { TOO_MUCH_WORK } from "../../commands/reworded-errors.ts";
 import type { Args } from "../../resp/args.ts";
 import { argsOfParts } from "../../resp/args-builder.ts";
 import { RespWriter } from "../../resp/writer.ts";
+import { deliverableBytesOf } from "../write-memory/reply-estimate.ts";
 import {
   type AtomicFailure,
   commandCulprit,
@@ -159,10 +160,13 @@ export class OperationRun implements OperationEffects {
       this.#dropEffects();
       replyRollback(reply, this.#failure);
     }
-    const bytes = reply.length + this.#run.writtenBytes - this.writtenBefore + this.messageBytes;
+    const writtenBytes = this.#run.writtenBytes - this.writtenBefore;
+    const bytes = reply.length + writtenBytes + this.messageBytes;
+    // The elements that a write has removed would be lost with its reply.
+    const isLost = writtenBytes > 0 && reply.length > deliverableBytesOf(this.#run);
     if (this.scripts.length > 0 && (reply.overflowed || bytes > limits.scriptEffectsBytesMax))
       this.abortError ??= effectsTooLargeError();
-    else if (reply.overflowed) this.#run.failure ??= { kind: "longReplies" };
+    else if (reply.overflowed || isLost) this.#run.failure ??= { kind: "longReplies" };
     return reply.take();
   }
 
