@@ -221,6 +221,7 @@ const REMOVALS: readonly Row[] = [
   ["LPOP with a token", one("KV.ONCE", "t1", "LPOP", "list", 1e6), /^OOM .* its reply/],
   ["LPOP of a few large elements", one("LPOP", "list", 128), LOST],
   ["LMPOP", one("LMPOP", 1, "list", "LEFT", "COUNT", 1e6), LOST],
+  ["BLMPOP", one("BLMPOP", 0, 1, "list", "LEFT", "COUNT", 1e6), LOST],
   ["GETDEL", one("GETDEL", "string"), LOST],
   [
     "a renamed list in MULTI",
@@ -230,6 +231,16 @@ const REMOVALS: readonly Row[] = [
   ["LPOP in a script", script("redis.pcall('LPOP', KEYS[1], 1e6)", "list"), /had no effect/],
   ["a short reply", one("RPOP", "list", 1_000), null],
 ];
+
+/** These replies exceed the output buffer, but not the size up to which a reply is built. */
+const SPREAD_REMOVALS: readonly Row[] = [
+  ["LPOP", "list", 120],
+  ["GETDEL", "string"],
+].map((removal) => [
+  `${removal[0]} across shards`,
+  () => multi(removal, ...times(8, (at) => ["SET", `new:${at}`, 1])),
+  /had no effect/,
+]);
 
 function* removableData(): Generator<Command> {
   for (let at = 0; at < 128; at++) yield ["RPUSH", "list", Buffer.alloc(1.125 * MIB)];
@@ -274,6 +285,7 @@ const LAYOUTS = [
     rows: COLD_READS,
   },
   { ...UNLIMITED, name: "no memory limit" },
+  { ...UNLIMITED, name: "shards without a memory limit", shards: 4, rows: SPREAD_REMOVALS },
   ...repeats(
     swept("one shard", 1, 1, "memory"),
     swept("a follower", 3, 1, "memory"),
