@@ -24,7 +24,7 @@ const ANY_OBJECT = Buffer.from("{}");
 
 const parsedPaths = new WeakMap<Field, readonly PathStep[]>();
 
-/** One copy in progress. The document must not change between its steps, but its record may move. */
+/** A copy in progress. Between its steps, the record may move, but its value must not change. */
 export class DocumentCopy {
   readonly definition: IndexDefinition;
   #record!: DocumentRecord;

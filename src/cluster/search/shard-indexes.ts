@@ -63,7 +63,7 @@ export class ShardIndexes implements ChangeObserver {
   /** The indexers by the ID of their definition. */
   readonly #byId = new Map<string, Indexer>();
   #byPrefix = new PrefixTable([]);
-  /** Those that may have work or are awaited, in the order of their turns. The others cost nothing. */
+  /** Those that may have work or are awaited, in the order of their turns. */
   #busy = new Set<Indexer>();
   /** What each indexer has contributed to `#memory`. */
   readonly #sizes = new Map<Indexer, { bytes: number; liveBytes: number }>();

@@ -261,7 +261,8 @@ describe("access", () => {
     const commands = `set/k/w keys/* scan/0 scan/0/withtype randomkey kv.changes/copy psubscribe/*
       kv.follow/part/0/k/0 eval_ro/return/0 cluster/getkeysinslot/0/1 hotkeys/get slowlog/get
       ft.search/index/* ft.aggregate/index/* kv.indexes kv.import/read kv.import/write
-      kv.indexfailures/index kv.import/lock/0 kv.import/unlock/0 ft.tagvals/index/f kv.facets/index/*/fields/1/f`;
+      kv.indexfailures/index kv.import/lock/0 kv.import/unlock/0
+      ft.tagvals/index/f kv.facets/index/*/fields/1/f`;
     for (const path of commands.split(/\s+/))
       expect(`${path} ${await send(`/${path}`, undefined, ann)}`).toMatch(/ 403 {"error":"NOPERM /);
     const routes = `keys changes changes?copy=yes memory hotkeys slowlog clients state events

@@ -44,7 +44,7 @@ export interface FieldValues {
   failure: string | null;
 }
 
-/** The values of all fields, or of none if a failure hides the document, and roughly their bytes. */
+/** The values of all fields, unless a failure hides the document, and roughly their bytes. */
 export interface RowValues {
   readonly fields: readonly FieldValues[];
   readonly size: number;

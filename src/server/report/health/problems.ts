@@ -47,8 +47,10 @@ export function clusterProblems(facts: ClusterFacts, reported: readonly Problem[
   }
   const impaired = impairedNodes(all);
   const broken = impairedNodes(all.filter(({ code }) => code !== "node-lagging"));
-  const building = all.flatMap(({ code, nodes }) => (code === INDEX_BUILDING ? nodes : []));
-  const searching = facts.members.filter(({ id, isUp }) => isUp && !building.includes(id));
+  const building = new Set(
+    all.flatMap(({ code, nodes }) => (code === INDEX_BUILDING ? nodes : [])),
+  );
+  const searching = facts.members.filter(({ id, isUp }) => isUp && !building.has(id));
   const withNeededNodes = (problem: Problem): Problem => {
     if (problem.code === INDEX_BUILDING)
       return { ...problem, neededNodes: searching.map(({ id }) => id) };
