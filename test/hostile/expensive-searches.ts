@@ -18,7 +18,7 @@ const HASHES = create("HASH", "t TEXT SORTABLE g TAG n NUMERIC");
 /** It waits until the earlier writes are indexed. */
 const WAIT = search("*");
 const LONG_PART = `${"a".repeat(60_000)}b${"a".repeat(60_000)}`;
-const NUMBERS = list(100_000, (at) => at % 1000);
+const ITEMS = JSON.stringify({ n: 0, items: list(10_000, (at) => ({ f0: `${at}`, all: [at] })) });
 
 /** Inputs that block no node for more than 100 ms. */
 export const expensiveSearches: readonly ExpensiveInput[] = [
@@ -39,19 +39,15 @@ export const expensiveSearches: readonly ExpensiveInput[] = [
     what: "indexing a JSON document with many wildcard paths",
     given: () => [
       create("JSON", list(16, (at) => `$.items[*].f${at} AS f${at} TAG`).join(" ")),
-      ["JSON.SET", "k", "$", JSON.stringify({ n: 0, items: list(5000, (f0) => ({ f0: `${f0}` })) })],
+      ["JSON.SET", "k", "$", ITEMS],
       WAIT,
     ],
     lines: () => [["JSON.NUMINCRBY", "k", "$.n", "1"], WAIT],
   },
   {
     what: "returning a large JSON document",
-    given: () => [
-      create("JSON", "$.n[*] AS n NUMERIC"),
-      ["JSON.SET", "k", "$", JSON.stringify({ n: NUMBERS })],
-      WAIT,
-    ],
-    lines: () => [search("*", ""), search("*", "RETURN 1 n"), aggregate("GROUPBY 1 @n")],
+    given: () => [create("JSON", "$.n AS n NUMERIC"), ["JSON.SET", "k", "$", ITEMS], WAIT],
+    lines: () => [search("*", ""), search("*", "RETURN 1 $..*"), aggregate("LOAD 1 $..*..*")],
   },
   {
     what: "patterns on a long word",
@@ -62,6 +58,7 @@ export const expensiveSearches: readonly ExpensiveInput[] = [
       search(`w'*${"a".repeat(20)}b'`),
       search(`%%%${LONG_PART}%%%`),
       search("a*", "SORTBY t WITHSORTKEYS"),
+      search("a*", "HIGHLIGHT SUMMARIZE"),
     ],
   },
   {
@@ -77,7 +74,7 @@ export const expensiveSearches: readonly ExpensiveInput[] = [
       search(list(40, (at) => `%%%${word(at)}%%%`).join("|")),
       search(`"${"x ".repeat(500)}"`),
       search("x ".repeat(100), "SLOP 100"),
-      search(`${"-(".repeat(60)}x${")".repeat(60)}`),
+      search(`${"-(".repeat(400)}x${")".repeat(400)}`),
       search("\u00c3\u0089".repeat(60_000)),
       search("*", `INKEYS 4000 ${words(4000)}`),
       search("*", `RETURN 2000 ${words(2000)} LIMIT 0 20`),

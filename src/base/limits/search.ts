@@ -252,7 +252,7 @@ export const searchLimits: Record<SearchLimit, Limit> = {
   searchesRunningMax: {
     value: 8,
     unit: "number",
-    description: "Short searches that a node evaluates at a time, and long ones, counted by shard.",
+    description: "Long searches that a node evaluates at a time, counted once for each shard.",
     whenExceeded: "The next one waits.",
     simulatedRange: [1, 8],
     isInternal: true,

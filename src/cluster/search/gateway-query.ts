@@ -44,7 +44,7 @@ export class GatewayQuery {
       const turn = (untilMs: number): void => {
         try {
           const startMs = clock.monotonicMs();
-          const { done, value } = slices.advance(steps, () => untilMs);
+          const { done, value } = slices.advance(steps, untilMs);
           if (done === true) return resolve(value);
           this.#ranMs += clock.monotonicMs() - startMs;
           if (this.options.isGone()) throw new SearchError("TRYAGAIN the query was canceled");

@@ -17,6 +17,9 @@ import { packShardReply, readShardRequest, RETRY } from "./search-format.ts";
 import type { ShardReply, ShardRequest } from "./search-format.ts";
 import { ShardSearch } from "./shard-search.ts";
 
+/** There are this many times as many places for short queries as for long ones. */
+const SHORT_FACTOR = 4;
+
 const TOO_MANY: ShardReply = {
   status: "failed",
   error: "TRYAGAIN too many search queries are in progress",
@@ -103,7 +106,8 @@ export class LeaderSearches {
     const { running, queued, urgent } = search.isLong ? this.#long : this.#short;
     const queue = search.holdsTxns ? urgent : queued;
     const taken = running.size + (search.holdsTxns ? 0 : urgent.size);
-    if (taken >= limits.searchesRunningMax || blocksRepair) {
+    const places = limits.searchesRunningMax * (search.isLong ? 1 : SHORT_FACTOR);
+    if (taken >= places || blocksRepair) {
       failpoints.reached?.("search.queued");
       queue.add(search);
       return false;

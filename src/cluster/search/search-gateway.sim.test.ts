@@ -468,16 +468,16 @@ test("queries beyond a limit wait or fail", async () => {
   const cluster = await unsharded(1);
   const expected = await fill(cluster);
   await search(cluster, 1);
-  slowDown(cluster, { searchesRunningMax: 2, searchesOpenMax: 5 });
+  slowDown(cluster, { searchesRunningMax: 1, searchesOpenMax: 10 });
   let pinsMax = 0;
   failpoints.reached = () => void (pinsMax = Math.max(pinsMax, pinsOf(cluster, 1)));
-  const queries = Array.from({ length: 6 }, () => start(cluster.nodeOf(1)));
+  const queries = Array.from({ length: 11 }, () => start(cluster.nodeOf(1)));
   expect(await cluster.world.settle(Promise.all(queries))).toEqual([
-    ...Array.from({ length: 5 }, () => expected),
+    ...Array.from({ length: 10 }, () => expected),
     "TRYAGAIN too many search queries are in progress",
   ]);
-  // Two are long, and one is still short.
-  expect(pinsMax).toBe(3);
+  // One is long, and four are still short.
+  expect(pinsMax).toBe(5);
   slowDown(cluster, { searchMsMax: 10 });
   expect(await search(cluster, 1)).toBe("ERR the query took longer than the limit of 10 ms");
   slowDown(cluster, { searchReplyBytesMax: 600 });
@@ -495,7 +495,7 @@ test("long queries keep neither a lookup nor a short query waiting", async () =>
   const [expected] = await cluster.world.settle(Promise.all([start(node), short()]));
   slowDown(cluster, { searchesRunningMax: 1 });
   let ended = 0;
-  const startLong = () => Array.from({ length: 3 }, () => start(node).finally(() => ended++));
+  const startLong = () => Array.from({ length: 5 }, () => start(node).finally(() => ended++));
   const long = startLong();
   expect(await cluster.world.settle(short())).toHaveLength(1);
   expect(ended).toBe(0);

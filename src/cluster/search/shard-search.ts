@@ -25,8 +25,6 @@ import type { ShardReply, ShardRequest, SlotRanges } from "./search-format.ts";
 
 /** No event reports that a client has left or that the leader has changed, so waits also poll. */
 const POLL_MS = 50;
-/** A new query that finds no place may still run for this long, which suffices for a lookup. */
-const TRIAL_MS = 0.3;
 /** A query is long after this many pauses. */
 const SHORT_PAUSES_MAX = 32;
 
@@ -146,9 +144,7 @@ export class ShardSearch {
   #advance(untilMs: number): ShardReply | null {
     const { search, environment } = this.#host.deps;
     const { slices } = search;
-    const { done, value } = slices.advance(this.#steps, () =>
-      this.#hasPlace ? untilMs : Math.min(untilMs, this.#evaluatedSinceMs + TRIAL_MS),
-    );
+    const { done, value } = slices.advance(this.#steps, untilMs);
     if (done === true) return value;
     const lane = this.#documents === null && this.#pauses === 0 ? "new" : "paused";
     if (value === undefined) {
@@ -242,6 +238,7 @@ export class ShardSearch {
     const { indexes } = this.#shard;
     let isNotified = true;
     for (;;) {
+      // A lookup ends in its first turn, and so needs no place.
       const mayTry = this.#pauses === 0 && !this.holdsTxns;
       while (!(this.#hasPlace = this.#host.admit(this, this.#shard)) && !mayTry)
         yield this.#wait(() => "other queries");

@@ -49,11 +49,11 @@ export class TimeSlices {
   }
 
   /** Takes steps until the last one, one that yields a promise, or the end of the turn. */
-  advance<Result>(steps: Steps<Result>, untilMs: () => number): ReturnType<Steps<Result>["next"]> {
+  advance<Result>(steps: Steps<Result>, untilMs: number): ReturnType<Steps<Result>["next"]> {
     for (let left = limits.searchSliceStepsMax; ;) {
       const step = steps.next();
       if (step.done === true || step.value !== undefined) return step;
-      if (--left === 0 || this.#time.clock.monotonicMs() >= untilMs()) return step;
+      if (--left === 0 || this.#time.clock.monotonicMs() >= untilMs) return step;
     }
   }
 

@@ -7,7 +7,6 @@ import { SHOWN } from "./loaded-values.ts";
 import { sorted } from "./sort.ts";
 import {
   bytesOf,
-  ENTRY_BYTES,
   type Row,
   ROW_BYTES,
   type Scalar,
@@ -28,6 +27,8 @@ export interface Reducer {
 const HASHED_LENGTH_MAX = 16_000;
 /** Up to this many distinct values share one map. */
 const FIRST_VALUES = 4_096;
+/** The memory of a row's place in the list of a group. */
+const MEMBER_BYTES = 12;
 
 /** Hashes a text to a number below 64. */
 function partOf(text: string): number {
@@ -259,7 +260,7 @@ export function* groupRows(
     const lists = by.map((name) => scalarsOf(row.get(name) ?? null));
     const combinations = lists.reduce((product, list) => product * (list.length || 1), 1);
     checkRowCount(combinations);
-    budget.allocate(combinations * ENTRY_BYTES);
+    budget.allocate(combinations * MEMBER_BYTES);
     for (let combination = 0; combination < combinations; combination++) {
       let rest = combination;
       const chosen = lists.map((list) => {
@@ -268,7 +269,6 @@ export function* groupRows(
         return value;
       });
       budget.read(chosen);
-      if (combinations > 1) budget.allocate(by.length * ENTRY_BYTES);
       const number = keys.numberOf(chosen.map((value) => values.numberOf(value)).join());
       if (number === groups.length) {
         const group: Row = new Map();

@@ -9,7 +9,7 @@ export type Row = Map<string, Value>;
 const DIGITS = 12;
 const NUMBER_BYTES_MAX = 512;
 /** The approximate memory of a value and its entry in a collection, without any text. */
-export const ENTRY_BYTES = 32;
+const ENTRY_BYTES = 32;
 /** The approximate memory of a row without its values. */
 export const ROW_BYTES = 256;
 
