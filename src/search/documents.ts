@@ -17,6 +17,8 @@ export interface JsonDocument {
   readonly on: "JSON";
   /** Returns the JSON text of each value that a JSONPath selects. */
   select(path: string): Uint8Array[];
+  /** The same with pauses, for the paths that a query names. */
+  selectInSteps?(path: string): Steps<Uint8Array[]>;
 }
 
 export type StoredDocument = HashDocument | JsonDocument;

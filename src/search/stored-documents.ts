@@ -5,9 +5,9 @@ import { limits } from "../base/limits/limits.ts";
 import { JsonBudget, JsonCommandError } from "../commands/json/budget.ts";
 import { type JsonSlot, OpenDocument } from "../commands/json/document.ts";
 import { parsePath } from "../commands/json/path.ts";
-import { select } from "../commands/json/select.ts";
+import { selectInSteps } from "../commands/json/select.ts";
 import type { Keyspace, Ref } from "../storage/keyspace.ts";
-import type { HashValue } from "../storage/values.ts";
+import type { HashValue, JsonValue } from "../storage/values.ts";
 import type { IndexDefinition } from "./definition.ts";
 import {
   type HashDocument,
@@ -21,6 +21,8 @@ import {
 const STEP_BYTES = 256 * 1024;
 /** Copying a field takes as long as copying this many more bytes. */
 const FIELD_BYTES = 256;
+/** A step over a JSON document does about this much work, as `JsonBudget` counts it. */
+const STEP_WORK = 1_000;
 
 /** A key of database 0 with a document, at one instant. */
 export interface DocumentRecord {
@@ -117,20 +119,42 @@ class StoredJson implements JsonDocument {
   }
 
   select(path: string): Uint8Array[] {
-    const { keyspace, key, find } = this.#record;
-    const ref = find();
-    const [map, budget] = [keyspace.documents.get(0), new PathBudget(null)];
-    map.open(0, key, viewOf(key), 0, key.length, ref);
+    for (const steps = this.selectInSteps(path); ;) {
+      const { done, value } = steps.next();
+      if (done === true) return value;
+    }
+  }
+
+  *selectInSteps(path: string): Steps<Uint8Array[]> {
+    const budget = new PathBudget(null);
+    const texts: Uint8Array[] = [];
+    const visit = (slot: JsonSlot): void => {
+      texts.push(textOf(slot));
+      budget.chargeOutput(texts.at(-1)!.length);
+    };
+    let dueAt = STEP_WORK;
     try {
       const { steps } = parsePath(path, budget);
-      return select(new OpenDocument(map, budget).root, steps).map((slot) => {
-        const text = textOf(slot);
-        budget.chargeOutput(text.length);
-        return text;
-      });
+      const { root } = new OpenDocument(this.#open(), budget);
+      for (const pause of selectInSteps(root, steps, {
+        visit,
+        isDue: () => budget.total > dueAt,
+      })) {
+        yield pause;
+        dueAt = budget.total + STEP_WORK;
+        this.#open();
+      }
     } catch (error) {
       throw error instanceof JsonCommandError ? new SearchError(error.message) : error;
     }
+    return texts;
+  }
+
+  #open(): JsonValue {
+    const { keyspace, key, find } = this.#record;
+    const [ref, map] = [find(), keyspace.documents.get(0)];
+    map.open(0, key, viewOf(key), 0, key.length, ref);
+    return map;
   }
 }
 

@@ -14,6 +14,7 @@ import {
   type CommandArgs,
   uninterruptedInputs,
 } from "./expensive-inputs.ts";
+import { expensiveSearches } from "./expensive-searches.ts";
 
 const BLOCKED_MS_MAX = 100;
 const ELECTION_TIMEOUT_MS = 500;
@@ -119,10 +120,10 @@ describe.skipIf(process.platform !== "linux")("on the leader of three nodes", ()
 
   afterAll(() => lab.close());
 
-  test.each([...briefInputs, ...uninterruptedInputs])(
+  test.each([...briefInputs, ...expensiveSearches, ...uninterruptedInputs])(
     "$what blocks no node for long and causes no election",
     async (input) => {
-      const limitMs = briefInputs.includes(input) ? BLOCKED_MS_MAX : ELECTION_TIMEOUT_MS;
+      const limitMs = uninterruptedInputs.includes(input) ? ELECTION_TIMEOUT_MS : BLOCKED_MS_MAX;
       const { reply, blockedMs, keptLeadership } = await run(input);
       expect(reply).not.toMatch(/^-/);
       expect(blockedMs).toBeLessThan(timeLimit(limitMs));

@@ -8,8 +8,12 @@ const words = (count: number, separator = " "): string => list(count, word).join
 
 const create = (on: string, schema: string): CommandArgs =>
   `FT.CREATE i ON ${on} SCHEMA ${schema}`.split(" ");
-const query = (command: string, text: string, options: string): CommandArgs =>
-  [command, "i", text, ...`${options} DIALECT 2`.trim().split(" ")];
+const query = (command: string, text: string, options: string): CommandArgs => [
+  command,
+  "i",
+  text,
+  ...`${options} DIALECT 3`.trim().split(" "),
+];
 const search = (text: string, options = "NOCONTENT"): CommandArgs =>
   query("FT.SEARCH", text, options);
 const aggregate = (options: string): CommandArgs => query("FT.AGGREGATE", "*", options);
@@ -65,7 +69,16 @@ export const expensiveSearches: readonly ExpensiveInput[] = [
     what: "the largest queries",
     given: () => [
       HASHES,
-      ...list(2000, (at) => ["HSET", word(at), "t", `x x x ${word(at)}`, "g", word(at), "n", `${at}`]),
+      ...list(2000, (at) => [
+        "HSET",
+        word(at),
+        "t",
+        `x x x ${word(at)}`,
+        "g",
+        word(at),
+        "n",
+        `${at}`,
+      ]),
       WAIT,
     ],
     lines: () => [
@@ -85,7 +98,8 @@ export const expensiveSearches: readonly ExpensiveInput[] = [
   },
   {
     what: "building an index",
-    given: () => list(5000, (at) => ["HSET", word(at), "t", list(10, (n) => word(at * 10 + n)).join(" ")]),
+    given: () =>
+      list(5000, (at) => ["HSET", word(at), "t", list(10, (n) => word(at * 10 + n)).join(" ")]),
     lines: () => [HASHES, WAIT],
   },
 ];

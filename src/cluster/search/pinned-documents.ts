@@ -8,6 +8,7 @@ import type { IndexDefinition } from "../../search/definition.ts";
 import type {
   DocumentSource,
   HashDocument,
+  JsonDocument,
   Steps,
   StoredDocument,
 } from "../../search/documents.ts";
@@ -141,7 +142,7 @@ export class PinnedDocuments implements DocumentSource {
     if (document.on === "JSON") {
       const select = (path: string): Uint8Array[] =>
         this.#read(() => document.select(path)).map((value) => this.#charge(value, path));
-      return { on: "JSON", select };
+      return { on: "JSON", select, selectInSteps: (path) => this.#selectIn(document, path) };
     }
     const get = (field: string): Uint8Array | null => {
       const value = this.#read(() => document.get(field));
@@ -155,6 +156,14 @@ export class PinnedDocuments implements DocumentSource {
     const value = read();
     this.isReading = false;
     return value;
+  }
+
+  *#selectIn(document: JsonDocument, path: string): Steps<Uint8Array[]> {
+    this.isReading = true;
+    const values = yield* document.selectInSteps!(path);
+    this.isReading = false;
+    this.#spend(values.reduce((sum, { length }) => sum + length, 0));
+    return values;
   }
 
   *#entriesOf(document: HashDocument): ReturnType<HashDocument["entries"]> {

@@ -28,7 +28,9 @@ export function* loadFields(
   const wanted: typeof load = loadsAll && !isHash ? [{ path: "$", name: "$" }, ...load] : load;
   for (const { path, name, isArray = false } of wanted) {
     if (names.has(name)) continue;
-    const value = isHash ? document.get(path) : jsonValue(document, path, loadsArrays || isArray);
+    const value = isHash
+      ? document.get(path)
+      : yield* jsonValue(document, path, loadsArrays || isArray);
     if (value !== null) {
       names.add(name);
       fields.push([name, value]);
@@ -38,13 +40,26 @@ export function* loadFields(
   return fields;
 }
 
-function jsonValue(document: JsonDocument, path: string, isArray: boolean): Uint8Array | null {
-  const values = document.select(path);
+function* jsonValue(
+  document: JsonDocument,
+  path: string,
+  isArray: boolean,
+): Steps<Uint8Array | null> {
+  const values = document.selectInSteps
+    ? yield* document.selectInSteps(path)
+    : document.select(path);
   const [first] = values;
   if (first === undefined) return null;
   if (isArray) {
-    const parts = values.flatMap((value, at) => [Buffer.from(at === 0 ? "[" : ","), value]);
-    return Buffer.concat([...parts, Buffer.from("]")]);
+    const text = Buffer.alloc(
+      values.reduce((sum, { length }) => sum + length + 1, 1),
+      ",",
+    );
+    for (let next = 0, at = 1; next < values.length; at += values[next++]!.length + 1) {
+      text.set(values[next]!, at);
+      if (next % 4096 === 4095) yield;
+    }
+    return text.fill("[", 0, 1).fill("]", text.length - 1);
   }
   if (path === "$") return first;
   // Redis returns a string without its quotes, and a Boolean as a number.

@@ -241,7 +241,9 @@ export class Segment {
       return;
     }
     if (field.isSortable && texts.length > 0) {
-      const label = yield* this.#intern(LABEL, sortText(this.definition, field, texts[0]!));
+      const text = sortText(this.definition, field, texts[0]!);
+      if (meter.spend(text.length)) yield;
+      const label = yield* this.#intern(LABEL, text);
       const list = (this.#sortTexts[at] ??= new NumberList());
       if (!list.hasRoom(2)) yield* list.makeRoom(2);
       list.push(row);
@@ -353,6 +355,7 @@ export class Segment {
         if (start === end && !indexesEmpty) continue;
         tag = latin1(text.subarray(start, end));
         if (!isCaseSensitive) tag = foldCase(tag);
+        if (meter.spend(tag.length)) yield;
         this.#occur(yield* this.#internChained(at, tag), row, 0);
         count++;
       }
