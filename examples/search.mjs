@@ -1,30 +1,33 @@
-// A product search by words, filters and vectors. Every search sees all acknowledged writes.
+// A product search page with excerpts, facets and vectors. Every search sees all acknowledged writes.
 import { connect } from "kvorum";
 
 const db = await connect(process.argv[2] ?? "kvorum://127.0.0.1:6379");
 const products = db.index("products", {
   on: "json",
   prefix: "product:",
-  fields: { name: "text", price: "number", embedding: { type: "vector", dimensions: 3 } },
+  fields: { name: "text", brand: "tag", embedding: { type: "vector", dimensions: 2 } },
 });
 await products.create(); // This does nothing if the index exists.
 
 // In an application, the vectors come from an embedding model.
-await db.json("product:1").set({ name: "Hiking boots", price: 120, embedding: [0.9, 0.1, 0] });
-await db.json("product:2").set({ name: "Rain boots", price: 40, embedding: [0.6, 0.7, 0] });
-await db.json("product:3").set({ name: "Umbrella", price: 15, embedding: [0, 0.9, 0.2] });
+await db.json("product:1").set({ name: "Hiking boots", brand: "Alp", embedding: [1, 0] });
+await db.json("product:2").set({ name: "Rain boots", brand: "Drip", embedding: [0.6, 0.7] });
+await db.json("product:3").set({ name: "Umbrella", brand: "Drip", embedding: [0, 1] });
 
-async function show(title, query) {
-  const { hits } = await products.search(query);
-  console.log(`${title}: ${hits.map(({ value }) => value.name).join(", ")}`);
+async function show(query) {
+  const page = await products.search({ ...query, highlight: ["name"], facets: ["brand"] });
+  // An excerpt is plain text. A web page would escape each part, and put matches into <mark>.
+  const marked = ({ text, isMatch }) => (isMatch ? `[${text}]` : text);
+  const names = page.hits.map(({ excerpts }) => excerpts.name.map(marked).join(""));
+  const brands = page.facets.brand.map(({ value, count }) => `${value}: ${count}`);
+  console.log(`${names.join(", ")} (${brands.join(", ")})`);
 }
 
 // A user's input needs no escaping, because it is never read as query syntax.
-await show("boots by price", { text: "(boot", sortBy: "price" });
-await show("for wet weather, up to 50", {
-  near: { field: "embedding", vector: [0, 1, 0] },
-  where: { price: { max: 50 } },
-});
+await show({ text: "(boo", prefix: true });
+await show({ text: "umbrela", typos: true });
+const wetWeather = { field: "embedding", vector: [0, 1] };
+await show({ text: "rain", near: wetWeather, hybrid: true, where: { brand: "Drip" } });
 
 await products.drop();
 await db.del("product:1", "product:2", "product:3");

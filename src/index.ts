@@ -45,6 +45,7 @@ export type {
 export type { Jobs, Worker, WorkOptions } from "./client/queue/worker.ts";
 export type { ScanOptions } from "./client/scan.ts";
 export type { Script, ScriptInput, ScriptOptions } from "./client/script.ts";
+export type { ExcerptPart } from "./client/search/excerpts.ts";
 export {
   type SearchField,
   type SearchFieldName,
@@ -53,7 +54,9 @@ export {
   vectorBytes,
 } from "./client/search/index-fields.ts";
 export type {
+  FacetCount,
   FoundHash,
+  SearchFailures,
   SearchHit,
   SearchIndex,
   SearchResult,
@@ -62,6 +65,7 @@ export type {
   SearchCondition,
   SearchFilter,
   SearchNeighbors,
+  SearchPageQuery,
   SearchQuery,
   SearchRange,
 } from "./client/search/search-query.ts";

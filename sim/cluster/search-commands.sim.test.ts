@@ -403,6 +403,7 @@ test("a user needs read access to every prefix, in the selector of the command",
     ...["FT.DROPINDEX books", "FT.DROPINDEX books DD", "FT.DROP books KEEPDOCS"],
     ...["FT.ALTER books SCHEMA ADD a TAG", "FT.CREATE more PREFIX 1 b: SCHEMA a TAG"],
     ...["FT.ALIASADD other books", "FT.ALIASUPDATE live books", "FT.ALIASDEL live"],
+    "KV.INDEXREPLACE books books",
   ];
   expect(await as("+@all %R~b:*", ...changes)).toEqual(changes.map(() => denied));
   expect(await as("+@all %R~b:*", CREATE)).toEqual(["Index already exists"]);

@@ -31,10 +31,11 @@ const NO_ACCESS: CommandAccess = { keys: [], isWrite: false };
 const READS_ALL: CommandAccess = { keys: "all", isWrite: false };
 /** The options that are followed by a key. */
 const KEY_OPTIONS: ReadonlySet<string> = new Set(["COUNTER", "DEADLETTER", "STORE", "STOREDIST"]);
+const QUERIES = String.raw`FT\.(SEARCH|AGGREGATE|INFO|TAGVALS)|KV\.(FACETS|INDEXFAILURES)`;
 /** The other commands whose callers expect earlier writes to be done. */
-const FOLLOWS_WRITES = /^(FT\.(SEARCH|AGGREGATE|INFO)|S?PUBLISH|WAIT(AOF)?|(BG)?SAVE)$/;
+const FOLLOWS_WRITES = new RegExp(`^(${QUERIES}|S?PUBLISH|WAIT(AOF)?|(BG)?SAVE)$`);
 /** The commands that can take long on a server that serves its other connections meanwhile. */
-const SLOW = /^(FT\.(SEARCH|AGGREGATE|INFO|CURSOR|DROP|DROPINDEX)|KEYS|SAVE)$/i;
+const SLOW = new RegExp(`^(${QUERIES}|FT\\.(CURSOR|DROP|DROPINDEX)|KV\\.INDEXES|KEYS|SAVE)$`, "i");
 
 /** Returns an argument as text. Different bytes can give the same text, which is harmless here. */
 export function textOfWord(word: Word | undefined): string {

@@ -22,7 +22,8 @@ const outputs: Readonly<Record<string, string>> = {
   "orders.mjs": "2 of 3 orders are saved\n2 shipping jobs are waiting\n",
   "rate-limit.mjs": "5 of 8 requests pass\n",
   "search.mjs":
-    "boots by price: Rain boots, Hiking boots\nfor wet weather, up to 50: Umbrella, Rain boots\n",
+    "Hiking [boots], Rain [boots] (Alp: 1, Drip: 1)\n[Umbrella] (Drip: 1)\n" +
+    "[Rain] boots, Umbrella (Drip: 2)\n",
   "stock.mjs": "2 of 3 orders are filled\n1 left\n",
 };
 

@@ -1,6 +1,8 @@
 // Tests `db.index`, embedded and over a socket, and search on the server of `kvorum/testing`.
 import { Redis } from "ioredis";
 import { afterAll, beforeAll, beforeEach, describe, expect, onTestFinished, test } from "vitest";
+import { limits } from "../../src/base/limits/limits.ts";
+import type { ExcerptPart } from "../../src/client/search/excerpts.ts";
 import { startTestServer } from "../../src/embedded/test-server/start.ts";
 import { connect, type Database, open, type SearchQuery, vectorBytes } from "../../src/index.ts";
 import { ensureShards } from "../support/sharded-mode.ts";
@@ -57,15 +59,21 @@ function hostileStrings(seed: number, count: number): string[] {
   return [...SYNTAX, ...Array.from({ length: count }, next)];
 }
 
-/** A model of the tokenizer. No word that the pieces can form has the stem of another. */
+/**
+ * A model of the tokenizer. No word that the pieces can form has the stem of another. The one
+ * Chinese character is a word by itself, but a query keeps its repetitions together.
+ */
 function wordsOf(text: string): string[] {
-  const words = [""];
-  for (let at = 0; at < text.length; at++) {
-    if (text[at] === "\\") words[words.length - 1] += text[++at] ?? "";
-    else if (/\w/.test(text[at]!) || text[at]! > "\x7f") words[words.length - 1] += text[at]!;
-    else words.push("");
-  }
-  return words.filter((word) => word !== "").map((word) => word.toLowerCase());
+  return (
+    text
+      .toLowerCase()
+      .replaceAll("ÿ", "y")
+      .match(/\w+|日+/g) ?? []
+  );
+}
+
+function shown(parts: ExcerptPart[]): string {
+  return parts.map(({ text, isMatch }) => (isMatch ? `[${text}]` : text)).join("");
 }
 
 describe.each([
@@ -83,23 +91,10 @@ describe.each([
     await node.close();
   });
 
-  test("creation is idempotent, and a different definition is an error", async () => {
+  test("creation is idempotent", async () => {
     const index = await createProducts();
     const reordered = Object.fromEntries(Object.entries(OPTIONS.fields).toReversed());
     expect(await db.index("products", { ...OPTIONS, fields: reordered }).create()).toBe(false);
-    const embedding = { type: "vector", dimensions: 3, metric: "l2" };
-    for (const [part, change] of [
-      ["prefixes", { prefix: ["p[*]:", "q:"] }],
-      ["type of documents", { on: "hash" }],
-      ["fields", { fields: { name: "text" } }],
-      ["fields", { fields: { ...OPTIONS.fields, name: "text" } }],
-      ["fields", { fields: { ...OPTIONS.fields, embedding } }],
-    ] as const) {
-      await expect(db.index("products", { ...OPTIONS, ...change }).create()).rejects.toMatchObject({
-        code: "BAD_CALL",
-        message: expect.stringContaining(`differs in its ${part}`),
-      });
-    }
     expect([await index.drop(), await index.drop()]).toEqual([true, false]);
     await expect(index.search()).rejects.toMatchObject({ code: "ERR" });
     const created = await Promise.all([index.create(), index.create(), index.create()]);
@@ -167,11 +162,195 @@ describe.each([
     { where: { "tags:{a}|@name": "a" } },
     { where: new Map([["tags", "sale"]]) },
     { text: ["a"] },
+    { facets: ["name"] },
+    { highlight: ["tags"] },
+    { select: "name" },
+    { text: "a", hybrid: true },
+    { near: { field: "embedding", vector: [1, 0], count: 1 }, hybrid: true, sortBy: "price" },
     { near: { field: "embedding", vector: [1, Number.NaN] } },
     { near: { field: "embedding", vector: [1, 0], count: "1 @a" } },
   ])("%j is rejected", async (query) => {
     const searching = db.index("products", OPTIONS).search(query as never);
     await expect(searching).rejects.toMatchObject({ code: "BAD_CALL" });
+  });
+
+  describe.each(["hash", "json"] as const)("a search page of %s documents", (type) => {
+    const fields = {
+      title: "text",
+      body: "text",
+      state: "tag",
+      n: "number",
+      v: { type: "vector", dimensions: 1, metric: "l2", approximate: type === "json" },
+    } as const;
+
+    async function indexOf(documents: object[], language?: string) {
+      const index = db.index("page", { on: type as "json", prefix: "", fields, language });
+      expect([await index.create(), await index.create()]).toEqual([true, false]);
+      const write = (each, at) => {
+        const v = type === "hash" && each.v ? vectorBytes(each.v) : each.v;
+        return db[type as "json"](`${at}`).set(v ? { ...each, v } : each);
+      };
+      await Promise.all(documents.map(write));
+      return index;
+    }
+
+    test("prefixes, typos and phrases", async () => {
+      const titles = [
+        "editor tools",
+        "editorial editorials",
+        "editor",
+        "receive the invoice’s total",
+      ];
+      titles.push(
+        "total invoice 1234",
+        "deceive",
+        "C:\\Users\\ann\\Übersetzung.docx",
+        "打开文件夹",
+      );
+      const index = await indexOf(titles.map((title) => ({ title })));
+      const cases: [SearchQuery<Record<string, unknown>>, string][] = [
+        [{ text: "editor", prefix: true }, "201"],
+        [{ text: "editor ", prefix: true }, "20"],
+        [{ text: "edi tools", prefix: true }, ""],
+        [{ text: "editor too", prefix: true }, "0"],
+        [{ text: "edi" }, ""],
+        [{ text: "recieve", typos: true }, "3"],
+        [{ text: "receive", typos: true }, "35"],
+        [{ text: "totl invoce", typos: true, sortBy: "title" }, "34"],
+        [{ text: "tho", typos: true }, ""],
+        [{ text: "1235", typos: true }, ""],
+        [{ text: "ubersezunk", typos: true }, "6"],
+        [{ text: "edotir", typos: true }, ""],
+        [{ text: '"total invoice"', phrases: true }, "4"],
+        [{ text: "“invoice's total” rec", phrases: true, prefix: true }, "3"],
+        [{ text: '"invoice total', phrases: true }, ""],
+        [{ text: '"invoice total"', sortBy: "title" }, "34"],
+        [{ text: "ann ubersetzung.docx" }, "6"],
+        [{ text: "文件", prefix: true, typos: true }, "7"],
+        [{ text: '"打开 文件"', phrases: true }, "7"],
+      ];
+      for (const [query, expected] of cases) {
+        const found = (await index.search(query)).hits.map(({ key }) => key);
+        expect([query, found.join("")]).toEqual([query, expected]);
+      }
+    });
+
+    test("a prefix with too many completions counts as a word", async () => {
+      const body = Array.from({ length: limits.searchExpansionsMax + 1 }, (_, at) => `w${at}`);
+      const index = await indexOf([{ body: body.join(" ") }, { body: "w" }]);
+      expect((await index.search({ text: "w", prefix: true, select: [] })).hits).toMatchObject([
+        { key: "1", value: {} },
+      ]);
+    });
+
+    test("a language selects the inflections", async () => {
+      const index = await indexOf([{ title: "Die Häuser der Kinder" }], "German");
+      expect((await index.search({ text: "Kindern haus" })).total).toBe(1);
+    });
+
+    test("facets count all matches, and select narrows the documents", async () => {
+      const states = ["open", "closed", "open", "Open", "open"];
+      const index = await indexOf(states.map((state, n) => ({ title: "a", state, n, AS: "1" })));
+      const query = { text: "a", where: { n: { max: 3 } }, facets: ["state"], limit: 1 };
+      const page = await index.search({ ...query, facetLimit: 2, select: ["n", "AS", "absent"] });
+      expect(page.facets).toEqual({
+        state: [
+          { value: "open", count: 2 },
+          { value: "Open", count: 1 },
+        ],
+      });
+      expect([page.total, page.hits[0].value]).toEqual([
+        4,
+        { n: type === "json" ? 0 : "0", AS: "1" },
+      ]);
+    });
+
+    test("excerpts are data, and leave the documents unchanged", async () => {
+      const [before, after] = ["Filler text. ".repeat(50), "More. ".repeat(50)];
+      const body = `${before}<b>Boots</b>\n"walked" \\ here. ${after}`;
+      const index = await indexOf([{ title: "No match", body, state: "boot" }, { title: "boot" }]);
+      const query = {
+        text: "boot walk",
+        anyWord: true,
+        highlight: ["title", "body"],
+        sortBy: "title",
+      };
+      const { hits } = await index.search({ ...query, excerptLength: 60 });
+      expect(hits.map(({ excerpts }) => [shown(excerpts.title), shown(excerpts.body)])).toEqual([
+        ["No match", '…text. <b>[Boots]</b>\n"[walked]" \\ here. More. More. More. More.…'],
+        ["[boot]", ""],
+      ]);
+      expect(hits[0].value).toEqual({ title: "No match", body, state: "boot" });
+      const narrow = await index.search({ ...query, select: ["body"], excerptLength: Infinity });
+      expect(narrow.hits.map(({ value }) => value)).toEqual([{ body }, {}]);
+      expect(narrow.hits[0].excerpts.body.map(({ text }) => text).join("")).toBe(body);
+    });
+
+    test("hostile strings are data with every option", async () => {
+      const strings = hostileStrings(shards + 200, 60);
+      const index = await indexOf(strings.map((body) => ({ body })));
+      const options = { prefix: true, typos: true, phrases: true, excerptLength: Infinity };
+      for (const [at, text] of strings.entries()) {
+        const { hits } = await index.search({ text, ...options, highlight: ["body"], limit: 200 });
+        const isFound = hits.some(({ key }) => key === `${at}`);
+        expect([text, isFound]).toEqual([text, wordsOf(text).length > 0]);
+        for (const { key, value, excerpts } of hits) {
+          const joined = excerpts.body.map((part) => part.text).join("");
+          expect([value.body, joined]).toEqual([strings[key], strings[key]]);
+          expect(excerpts.body.some(({ isMatch }) => isMatch)).toBe(true);
+        }
+      }
+    });
+
+    test("a hybrid search fuses both rankings, in stable pages", async () => {
+      const titles = ["tent", "boot boot", "boot", "stove", "boot and sock", "boot"];
+      const index = await indexOf(titles.map((title, n) => ({ title, n, v: [n], state: "a" })));
+      const near = { field: "v", vector: [3.9], count: 3 };
+      const query = { text: "boot", near, hybrid: true, whereNot: { n: 5 }, highlight: ["title"] };
+      const { total, hits, facets } = await index.search({ ...query, facets: ["state"] });
+      expect([total, facets.state]).toEqual([4, [{ value: "a", count: 5 }]]);
+      expect(
+        hits.map((hit) => [shown(hit.excerpts.title), hit.score, hit.distance !== null]),
+      ).toEqual([
+        ["[boot] and sock", 1 / 63 + 1 / 61, true],
+        ["[boot]", 1 / 62 + 1 / 63, true],
+        ["[boot] [boot]", 1 / 61, false],
+        ["stove", 1 / 62, true],
+      ]);
+      for (const offset of [0, 1, 2, 3, 4]) {
+        const page = await index.search({ ...query, offset, limit: 1 });
+        expect([page.total, page.hits]).toEqual([4, hits.slice(offset, offset + 1)]);
+      }
+      const wordless = await index.search({ text: "?", near, hybrid: true, select: ["title"] });
+      expect(wordless.hits.map(({ key }) => key)).toEqual(["4", "3", "5"]);
+    });
+
+    test("an invalid value is listed, and does not hide its document", async () => {
+      const index = await indexOf([{ title: "a", n: "x" }, { title: "a" }, { title: "a", n: "y" }]);
+      expect(await index.failures({ limit: 1 })).toEqual({
+        total: 2,
+        documents: [{ key: "0", reason: expect.stringContaining("field n") }],
+      });
+      expect((await index.search({ text: "a" })).total).toBe(3);
+    });
+  });
+
+  test("selected JSON values keep their types, and arrays have excerpts and facets", async () => {
+    const fields = { "a.notes": "text", tags: "tag" } as const;
+    const index = db.index("nested", { on: "json", prefix: "", fields });
+    await index.create();
+    const chosen = { tags: ["x", "y"], text: "1", flag: true, none: null, big: 2n ** 60n };
+    await db.json("k").set({ ...chosen, a: { notes: ["first\nboot", null, "boots"] } });
+    const select = Object.keys(chosen);
+    const page = await index.search({
+      text: "boot",
+      select,
+      highlight: ["a.notes"],
+      facets: ["tags"],
+    });
+    expect(page.hits[0].value).toEqual(chosen);
+    expect(shown(page.hits[0].excerpts["a.notes"])).toBe("first\n[boot] [boots]");
+    expect(page.facets.tags.map(({ value }) => value)).toEqual(["x", "y"]);
   });
 
   test(`hostile strings match only as data, in ${on} documents`, async () => {
@@ -185,7 +364,10 @@ describe.each([
     const tagOf = (text: string) => text.replaceAll(/^[\t-\r ]+|[\t-\r ]+$/g, "");
     for (const given of [...strings, ...hostileStrings(shards + 100, 100).slice(SYNTAX.length)]) {
       const words = wordsOf(given);
-      const hasWord = (text: string) => (word: string) => wordsOf(text).includes(word);
+      const hasWord = (text: string) => (word: string) =>
+        word[0] === "日"
+          ? text.replaceAll(/[^\w日ÿ]/g, "").includes(word)
+          : wordsOf(text).includes(word);
       const hasAll = (text: string) => words.length > 0 && words.every(hasWord(text));
       const cases: [SearchQuery<Record<string, unknown>>, (text: string) => boolean][] = [
         [{ where: { [owner]: given } }, (text) => tagOf(text) === tagOf(given)],

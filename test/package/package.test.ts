@@ -49,6 +49,17 @@ export async function typed(on: Database, field: string): Promise<unknown> {
   // @ts-expect-error The field is not a number.
   await on.hash<User>("u").incr("plan");
   const user: { plan?: User["plan"]; visits?: string } = await on.hash<User>("u").toObject();
+  const index = on.index<User>("i", { on: "json", prefix: "u:", fields: { plan: "tag" } });
+  const whole: User = (await index.search()).hits[0].value;
+  const page = await index.search({ select: ["plan"], facets: ["plan"], highlight: ["plan"] });
+  const [{ value: chosen, excerpts }] = page.hits;
+  whole.plan = page.facets.plan[0].count > 0 && excerpts.plan[0].isMatch ? chosen.plan : "pro";
+  // @ts-expect-error The field was not selected.
+  chosen.visits;
+  // @ts-expect-error The facet was not requested.
+  page.facets.visits;
+  // @ts-expect-error The document has no such field.
+  await index.search({ select: ["plans"] });
   const best: ScoredMember[] = await on.sortedSet("z").top(1);
   const commands: Command[] = [["GET", "a"]];
   const count: number = await on.transaction(() => best.length + commands.length);

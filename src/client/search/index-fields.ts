@@ -35,6 +35,8 @@ export interface SearchField {
   readonly dimensions?: number;
   /** For `vector`: the distance. `ip` is 1 minus the inner product. Default: `cosine`. */
   readonly metric?: "cosine" | "ip" | "l2";
+  /** For `vector`: searches a large index faster, but may miss some neighbors. Default: false. */
+  readonly approximate?: boolean;
 }
 
 /** Describes which documents an index contains, and which of their fields it indexes. */
@@ -43,10 +45,20 @@ export interface SearchIndexOptions<T, On extends "hash" | "json" = "hash" | "js
   readonly on: On;
   /** The literal prefix of the documents' keys, as in `db.prefix`, or several prefixes. */
   readonly prefix: string | readonly string[];
+  /** The language whose inflections `text` fields match, such as `german`. Default: `english`. */
+  readonly language?: string;
   /** The indexed fields. In JSON, each element of an array is indexed. */
   readonly fields: {
     readonly [Name in SearchFieldName<T>]?: Exclude<SearchFieldType, "vector"> | SearchField;
   };
+}
+
+/** A checked definition. */
+export interface Definition {
+  readonly on: "HASH" | "JSON";
+  readonly prefixes: readonly string[];
+  readonly language: string;
+  readonly fields: ReadonlyMap<string, IndexedField>;
 }
 
 /** A checked field. */
@@ -65,7 +77,9 @@ const FIELD_CHECKS: OptionChecks<SearchField> = {
   separator: aName,
   dimensions: integerFrom(1),
   metric: oneOf("cosine", "ip", "l2"),
+  approximate: aBoolean,
 };
+const HNSW_DEFAULTS = ["M", 16, "ef_construction", 200];
 /** A byte that UTF-8 never contains, so that no string is divided into tags. */
 const NO_SEPARATOR = Buffer.from([0xff]);
 /** `FT.CREATE` takes a hash field with such a name for an option of the field before it. */
@@ -75,8 +89,26 @@ const OPTION_NAME = new RegExp(
   "i",
 );
 
+/** @throws DbError `BAD_CALL` for an invalid or unknown option. */
+export function definitionOf<T>(options: SearchIndexOptions<T>): Definition {
+  const checks = { on: anything, prefix: anything, language: aName, fields: aRecord };
+  checkOptions("db.index", options, checks);
+  const { on, prefix, language = "english", fields } = options;
+  const prefixes = [prefix].flat();
+  const hasPrefix = prefixes.length > 0 && prefixes.every((each) => typeof each === "string");
+  if ((on !== "hash" && on !== "json") || !hasPrefix || !fields) {
+    throw new DbError("BAD_CALL", 'db.index needs on ("hash" or "json"), prefix and fields');
+  }
+  return {
+    on: on === "json" ? "JSON" : "HASH",
+    prefixes,
+    language: language.toLowerCase(),
+    fields: indexedFields(fields, on === "json"),
+  };
+}
+
 /** Returns the fields by name, in an order that `FT.CREATE` accepts. */
-export function indexedFields(given: object, isJson: boolean): Map<string, IndexedField> {
+function indexedFields(given: object, isJson: boolean): Map<string, IndexedField> {
   const all = Object.entries(given) as [string, string | SearchField][];
   const first = all.filter(([name]) => !isJson && OPTION_NAME.test(name));
   if (first.length > 1) {
@@ -123,12 +155,13 @@ function fieldOf(name: string, given: string | SearchField, isJson: boolean): In
     const types = "text, tag, number, or vector with dimensions";
     throw new DbError("BAD_CALL", `the type of the field "${name}" must be ${types}`);
   }
-  allow("dimensions", "metric");
-  const distance = metric.toUpperCase();
+  allow("dimensions", "metric", "approximate");
+  const [algorithm, distance] = [field.approximate ? "HNSW" : "FLAT", metric.toUpperCase()];
+  const shown = ["data_type", "FLOAT32", "dim", dimensions, "distance_metric", distance];
   return result(
     "VECTOR",
-    ["FLAT", 6, "TYPE", "FLOAT32", "DIM", dimensions, "DISTANCE_METRIC", distance],
-    ["algorithm", "FLAT", "data_type", "FLOAT32", "dim", dimensions, "distance_metric", distance],
+    [algorithm, 6, "TYPE", "FLOAT32", "DIM", dimensions, "DISTANCE_METRIC", distance],
+    ["algorithm", algorithm, ...shown, ...(field.approximate ? HNSW_DEFAULTS : [])],
   );
 }
 

@@ -1,14 +1,20 @@
 // `db.index`: the library's handle for a search index.
-import { codeOf, DbError } from "../../base/errors.ts";
-import { type Reply, textOrBytes } from "../../resp/values.ts";
-import { numberOf, pairsOf } from "../collections.ts";
-import { type CommandSender, RetryPolicy } from "../link.ts";
-import { type IndexedField, indexedFields, type SearchIndexOptions } from "./index-fields.ts";
-import { DISTANCE, searchArguments, type SearchQuery } from "./search-query.ts";
+import { codeOf } from "../../base/errors.ts";
+import { textOrBytes } from "../../resp/values.ts";
 import { limitArguments } from "../input/argument-limits.ts";
-import { anything, aRecord, aString, checked } from "../input/checks.ts";
-import { decodeJson } from "../input/json-text.ts";
+import { aBoolean, aCount, aString, checked } from "../input/checks.ts";
 import { checkOptions } from "../input/options.ts";
+import { type DatabaseLink, RetryPolicy } from "../link.ts";
+import type { ExcerptPart } from "./excerpts.ts";
+import {
+  type Definition,
+  definitionOf,
+  type SearchFieldName,
+  type SearchIndexOptions,
+} from "./index-fields.ts";
+import { IndexVersions } from "./index-versions.ts";
+import { SearchPage } from "./search-page.ts";
+import { type GivenQuery, planOf, type SearchPageQuery } from "./search-query.ts";
 
 /** A found hash. As in `toObject`, values are text, but vectors and invalid UTF-8 remain bytes. */
 export type FoundHash<T> = {
@@ -20,144 +26,129 @@ export type FoundHash<T> = {
 };
 
 /** A document that matches a query. */
-export interface SearchHit<Value> {
+export interface SearchHit<Value, Marked extends string = never> {
   /** The whole key, including its prefix. */
   readonly key: string;
   /** The document, at the instant at which it matched. */
   readonly value: Value;
-  /** The BM25 relevance of the query's words. Higher is better. */
+  /** The BM25 relevance of the query's words, or the fused rank of `hybrid`. Higher is better. */
   readonly score: number;
-  /** The distance from the vector of `near`, or null without `near`. */
+  /** The distance from the vector of `near`, or null if the hit is not one of its neighbors. */
   readonly distance: number | null;
+  /** The excerpt of each field in `highlight`. Without a match, it is the start of the text. */
+  readonly excerpts: Readonly<Record<Marked, ExcerptPart[]>>;
 }
 
 /** One page of results. */
-export interface SearchResult<Value> {
-  /** The number of matches on all pages. */
+export interface SearchResult<Value, Facet extends string = never, Marked extends string = never> {
+  /** The number of matches on all pages. With `near`, its `count` bounds each ranking. */
   readonly total: number;
   /** The matches on this page. */
-  readonly hits: SearchHit<Value>[];
+  readonly hits: SearchHit<Value, Marked>[];
+  /** The values of each field in `facets`, the most frequent first. */
+  readonly facets: Readonly<Record<Facet, FacetCount[]>>;
+}
+
+/** A value of a facet. */
+export interface FacetCount {
+  /** The tag, which can be passed to `where`. */
+  readonly value: string;
+  /** The number of matches that have it. */
+  readonly count: number;
+}
+
+/** The documents with a value that could not be indexed, and therefore counts as missing. */
+export interface SearchFailures {
+  /** The number of such documents. */
+  readonly total: number;
+  /** The first ones in the order of their keys, each with its cause. */
+  readonly documents: Record<"key" | "reason", string>[];
 }
 
 /** A handle for a search index over documents of type `T`. Create it with `Database.index`. */
 export class SearchIndex<T, Value = T> {
   /** The name of the index, as in the `FT.*` commands. */
   readonly name: string;
-  readonly #link: CommandSender;
-  readonly #on: "HASH" | "JSON";
-  readonly #prefixes: readonly string[];
-  readonly #fields: ReadonlyMap<string, IndexedField>;
+  readonly #link: DatabaseLink;
+  readonly #definition: Definition;
+  readonly #versions: IndexVersions;
 
   static {
-    limitArguments("index", this.prototype, { create: 0, search: 1, drop: 0 });
+    limitArguments("index", this.prototype, { create: 1, search: 1, failures: 1, drop: 0 });
   }
 
   /** @internal */
-  constructor(link: CommandSender, name: string, options: SearchIndexOptions<T>) {
-    checked("the name of an index", name, aString);
-    checkOptions("db.index", options, { on: anything, prefix: anything, fields: aRecord });
-    const { on, prefix, fields } = options;
-    this.#prefixes = [prefix].flat();
-    const hasPrefix =
-      this.#prefixes.length > 0 && this.#prefixes.every((p) => typeof p === "string");
-    if ((on !== "hash" && on !== "json") || !hasPrefix || !fields) {
-      throw new DbError("BAD_CALL", 'db.index needs on ("hash" or "json"), prefix and fields');
-    }
-    this.name = name;
+  constructor(link: DatabaseLink, name: string, options: SearchIndexOptions<T>) {
+    this.name = checked("the name of an index", name, aString);
     this.#link = link;
-    this.#on = on === "json" ? "JSON" : "HASH";
-    this.#fields = indexedFields(fields, on === "json");
+    this.#definition = definitionOf(options);
+    this.#versions = new IndexVersions(link, name, this.#definition);
   }
 
   /**
-   * Creates the index, and resolves with false if it already exists, so it can be called at every
-   * start. Existing documents are indexed in the background, and searches wait for that.
+   * Creates the index, and resolves with false if it already exists, so every instance can call it
+   * at every start. A new index is built in the background, and searches wait for that. If the
+   * definition has changed, the call waits for the new index, and the old one serves until then.
    *
-   * @throws DbError `BAD_CALL` if the index exists with a different definition.
+   * @param options With `replace`, it then drops the indexes of all other definitions. By default,
+   *   it keeps those that instances with an earlier definition still need.
+   * @throws DbError `OOM` if the new index does not fit into memory. The old one then remains.
    */
-  async create(): Promise<boolean> {
-    if (await this.#exists()) return false;
-    const keys = ["ON", this.#on, "PREFIX", this.#prefixes.length, ...this.#prefixes];
-    const schema = [...this.#fields.values()].flatMap(({ words }) => words);
-    // A query drops stop words, so a condition with only such words would match every document.
-    const command = ["FT.CREATE", this.name, ...keys, "STOPWORDS", 0, "SCHEMA", ...schema];
-    try {
-      await this.#link.call(command, RetryPolicy.idempotent, false);
-      return true;
-    } catch (error) {
-      if (codeOf(error) === "ERR" && (await this.#exists())) return false;
-      throw error;
-    }
+  async create(options: { readonly replace?: boolean } = {}): Promise<boolean> {
+    checkOptions("index.create", options, { replace: aBoolean });
+    return this.#versions.create(options.replace === true);
   }
 
+  /** Like the other form, but each hit has only the top-level fields that `select` names. */
+  search<
+    Name extends keyof Value & string,
+    Facet extends SearchFieldName<T> = never,
+    Marked extends SearchFieldName<T> = never,
+  >(
+    query: SearchPageQuery<T, Facet, Marked> & Readonly<Record<"select", readonly Name[]>>,
+  ): Promise<SearchResult<Pick<Value, Name>, Facet, Marked>>;
   /**
    * Finds documents. The result reflects every write that was acknowledged before the call, and is
-   * never partial. Each page is a separate query.
+   * never partial. Each page, its facets and each ranking of `hybrid` are separate queries.
    *
    * @throws DbError `BAD_CALL` for an unknown field or option or a value of the wrong type, `ERR`
    *   if the index does not exist or a limit is exceeded, or `TRYAGAIN` if it is still being built.
    */
-  async search(query: SearchQuery<T> = {}): Promise<SearchResult<Value>> {
-    const command = ["FT.SEARCH", this.name, ...searchArguments(this.#fields, query)];
-    const reply = await this.#link.call(command, RetryPolicy.idempotent, true);
-    const [total, ...rows] = reply as [number, ...(Buffer | Buffer[])[]];
-    const hits: SearchHit<Value>[] = [];
-    for (let at = 0; at < rows.length; at += 3) {
-      const [key, score, flat] = rows.slice(at, at + 3) as [Buffer, Buffer, Buffer[]];
-      const fields = pairsOf(flat).map(([name, value]) => [String(name), value] as const);
-      const distance = query.near === undefined ? null : new Map(fields).get(DISTANCE)!;
-      hits.push({
-        key: textOrBytes(key),
-        value: this.#valueOf(fields.filter(([, value]) => value !== distance)),
-        score: numberOf(String(score)),
-        distance: distance === null ? null : numberOf(String(distance)),
-      });
-    }
-    return { total, hits };
-  }
-
-  /** Drops the index but not its documents. Resolves with false if it did not exist. */
-  async drop(): Promise<boolean> {
+  search<Facet extends SearchFieldName<T> = never, Marked extends SearchFieldName<T> = never>(
+    query?: SearchPageQuery<T, Facet, Marked>,
+  ): Promise<SearchResult<Value, Facet, Marked>>;
+  async search(given: object = {}): Promise<unknown> {
+    const [link, definition, query] = [this.#link, this.#definition, given as GivenQuery];
+    const plan = planOf(definition, query);
     try {
-      await this.#link.call(["FT.DROPINDEX", this.name], RetryPolicy.ifNotRun, false);
-      return true;
+      return await this.#versions.query((name) =>
+        new SearchPage(link, name, definition, plan).fetch(),
+      );
     } catch (error) {
-      if (codeOf(error) === "ERR" && (await this.#stored()) === undefined) return false;
-      throw error;
+      // The first letters that a user types can have more completions than a query may match.
+      const isTooWide = codeOf(error) === "ERR" && String(error).includes("patterns of the query");
+      if (!isTooWide || !query.prefix) throw error;
+      return this.search({ ...given, prefix: false });
     }
   }
 
-  #valueOf(fields: readonly (readonly [string, Buffer])[]): Value {
-    if (this.#on === "JSON") return decodeJson(String(new Map(fields).get("$"))) as Value;
-    const decoded = fields.map(([name, value]) => {
-      return [name, this.#fields.get(name)?.type === "vector" ? value : textOrBytes(value)];
-    });
-    return Object.fromEntries(decoded) as Value;
+  /**
+   * Lists the documents that have a value of the wrong type or size. Their other values are found.
+   *
+   * @param options `limit` is the most documents to list. Default: 100.
+   */
+  async failures(options: { readonly limit?: number } = {}): Promise<SearchFailures> {
+    checkOptions("index.failures", options, { limit: aCount });
+    const count = ["COUNT", options.limit ?? 100];
+    const [total, rows] = (await this.#versions.query((name) =>
+      this.#link.call(["KV.INDEXFAILURES", name, ...count], RetryPolicy.idempotent, true),
+    )) as [number, [Buffer, Buffer][]];
+    const documents = rows.map(([key, why]) => ({ key: textOrBytes(key), reason: String(why) }));
+    return { total, documents };
   }
 
-  /** Unlike `FT.INFO`, `KV.INDEXES` does not wait until the index is built. */
-  async #stored(): Promise<Map<Reply, Reply> | undefined> {
-    const all = await this.#link.call(["KV.INDEXES"], RetryPolicy.idempotent, false);
-    return (all as Reply[][])
-      .map((flat) => new Map(pairsOf(flat)))
-      .find((index) => [index.get("name"), index.get("aliases")].flat().includes(this.name));
-  }
-
-  /** @throws DbError if the index exists with a different definition. */
-  async #exists(): Promise<boolean> {
-    const stored = await this.#stored();
-    if (stored === undefined) return false;
-    const attributes = [...this.#fields.values()].map(({ attribute }) => attribute);
-    const parts: [string, unknown, unknown[]][] = [
-      ["type of documents", [stored.get("on")], [this.#on]],
-      ["prefixes", stored.get("prefixes"), [...this.#prefixes]],
-      ["fields", stored.get("attributes"), attributes],
-      ["stop words", stored.get("stopwords") ?? ["default"], []],
-    ];
-    const textOf = (list: unknown) => JSON.stringify((list as unknown[]).map(String).sort());
-    const [part] = parts.find(([, found, wanted]) => textOf(found) !== textOf(wanted)) ?? [];
-    if (part === undefined) return true;
-    const problem = `the index "${this.name}" already exists, and differs in its ${part}`;
-    throw new DbError("BAD_CALL", `${problem}. Drop it first, or use another name`);
+  /** Drops the index in all definitions, but no document. Resolves with false if there was none. */
+  drop(): Promise<boolean> {
+    return this.#versions.drop();
   }
 }

@@ -1,8 +1,9 @@
-// Translates a query of the library into the arguments of `FT.SEARCH`. Every value is sent as a
-// parameter, so only the names of the index's own fields become part of the query's text.
+// Translates a query of the library into the syntax of `FT.SEARCH`. Values are sent as parameters,
+// so only the names of the index's own fields and quoted words become part of the query's text.
 import { DbError } from "../../base/errors.ts";
 import type { Word } from "../../resp/values.ts";
-import { type IndexedField, type SearchFieldName, vectorBytes } from "./index-fields.ts";
+import { splitText } from "../../search/text/words.ts";
+import { type Definition, type SearchFieldName, vectorBytes } from "./index-fields.ts";
 import {
   aBoolean,
   aCount,
@@ -11,9 +12,12 @@ import {
   anything,
   aRecord,
   aString,
+  integerFrom,
   isRecord,
+  orInfinity,
+  someStrings,
 } from "../input/checks.ts";
-import { checkOptions, type OptionChecks } from "../input/options.ts";
+import { checkOptions, contradiction, type OptionChecks } from "../input/options.ts";
 
 /** A range of a `number` field. Both ends are included, and either can be omitted. */
 export interface SearchRange {
@@ -45,7 +49,7 @@ export interface SearchNeighbors<T> {
   readonly field: SearchFieldName<T>;
   /** The vector to compare with. */
   readonly vector: ArrayLike<number>;
-  /** The number of neighbors, which also bounds `total`. Default: `offset + limit`. */
+  /** The number of neighbors. Default: `offset + limit`, or 100 with `hybrid`. */
   readonly count?: number;
 }
 
@@ -55,33 +59,82 @@ export interface SearchQuery<T> {
   readonly text?: string | undefined;
   /** Whether one word of `text` is enough. Default: false. */
   readonly anyWord?: boolean;
+  /** Whether a word at the very end of `text` also matches longer words. Default: false. */
+  readonly prefix?: boolean;
+  /** Whether a word without digits may have one typo from 4 letters on, and two from 8. */
+  readonly typos?: boolean;
+  /** Whether words of `text` in double quotes must occur as written, in a row. Default: false. */
+  readonly phrases?: boolean;
   /** Conditions that must all hold. */
   readonly where?: SearchFilter<T>;
   /** Conditions of which none may hold. */
   readonly whereNot?: SearchFilter<T>;
   /** Finds the nearest vectors. */
   readonly near?: SearchNeighbors<T>;
+  /** Merges the `near.count` best matches of `text` with the neighbors, which need not match it. */
+  readonly hybrid?: boolean;
   /** The field to sort by. By default, the nearest or most relevant come first. Keys break ties. */
   readonly sortBy?: SearchFieldName<T>;
   /** Reverses the order of `sortBy`. Default: false. */
   readonly descending?: boolean;
   /** The number of hits to skip. Default: 0. */
   readonly offset?: number;
-  /** The most hits to return. Default: 10. With `offset`, it can be at most 10,000. */
+  /** The most hits to return. Default: 10. With `offset`, it can be at most 1,000,000. */
   readonly limit?: number;
+}
+
+/** A query, and what its result has in addition to the documents. */
+export interface SearchPageQuery<T, Facet = never, Marked = never> extends SearchQuery<T> {
+  /** The `tag` fields whose values are counted in all matches, regardless of `near`. */
+  readonly facets?: readonly Facet[];
+  /** The most values of each facet. Default: 100. */
+  readonly facetLimit?: number;
+  /** The `text` fields of which each hit has an excerpt. */
+  readonly highlight?: readonly Marked[];
+  /** The approximate length of an excerpt, or `Infinity` for the whole text. Default: 200. */
+  readonly excerptLength?: number;
+}
+
+/** A query as the library receives it. */
+export type GivenQuery = SearchPageQuery<Record<string, unknown>, string, string> & {
+  readonly select?: readonly string[];
+};
+
+/** A checked query. */
+export interface QueryPlan extends Required<Omit<GivenQuery, keyof SearchQuery<{}> | "select">> {
+  /** The clause of `text`, and that of all conditions, which has `words` unless `isHybrid`. */
+  readonly words: string;
+  readonly matches: string;
+  /** What follows `matches` in order to find the `neighbors` nearest vectors, or nothing. */
+  readonly nearest: string;
+  readonly neighbors: number;
+  readonly isHybrid: boolean;
+  readonly params: readonly Word[];
+  readonly order: readonly Word[];
+  readonly offset: number;
+  readonly limit: number;
+  readonly select: readonly string[] | undefined;
 }
 
 /** The name under which the reply has a hit's distance. */
 export const DISTANCE = "__kvorum_distance";
 const NOTHING = "(-*)";
-/** A word as the index finds it in a document, where a backslash keeps the next character. */
-const WORD = /(?:[\w\u0080-\uffff]|\\[^])+/g;
+const HYBRID_NEIGHBORS = 100;
+/** A rare completion or misspelling would otherwise have a higher score than the word itself. */
+const INEXACT = "=>{$weight:0.001}";
+const QUOTE = /["“”„«»]/;
+/** Digits identify something, and in Chinese or Japanese one character is a different word. */
+const WITHOUT_TYPOS = /[\p{N}\p{sc=Han}\p{sc=Hiragana}\p{sc=Katakana}]/u;
 /** What the index removes from a tag. The lookbehind keeps the time linear. */
 const OUTER_SPACE = /^[\t-\r ]+|(?<![\t-\r ])[\t-\r ]+$/g;
 
-const QUERY_CHECKS: OptionChecks<SearchQuery<unknown>> = {
+const QUERY_CHECKS: OptionChecks<GivenQuery> = {
   text: aString,
   anyWord: aBoolean,
+  prefix: aBoolean,
+  typos: aBoolean,
+  phrases: aBoolean,
+  hybrid: aBoolean,
   where: aRecord,
   whereNot: aRecord,
   near: aRecord,
@@ -89,23 +142,34 @@ const QUERY_CHECKS: OptionChecks<SearchQuery<unknown>> = {
   descending: aBoolean,
   offset: aCount,
   limit: aCount,
+  select: someStrings,
+  facets: someStrings,
+  facetLimit: aCount,
+  highlight: someStrings,
+  excerptLength: orInfinity(integerFrom(1)),
 };
 
-/** Returns the arguments of `FT.SEARCH` after the name of the index. */
-export function searchArguments<T>(
-  fields: ReadonlyMap<string, IndexedField>,
-  query: SearchQuery<T>,
-): Word[] {
+/** @throws DbError `BAD_CALL` for an unknown field or option, or a value of the wrong type. */
+export function planOf({ fields }: Definition, query: GivenQuery): QueryPlan {
   checkOptions("index.search", query, QUERY_CHECKS);
   const { text, where = {}, whereNot = {}, near, sortBy, offset = 0, limit = 10 } = query;
+  const { hybrid = false, facets = [], highlight = [] } = query;
   if (query.descending && sortBy === undefined)
     throw new DbError("BAD_CALL", "descending needs sortBy, the field to sort by");
+  if (hybrid && near === undefined) throw new DbError("BAD_CALL", "hybrid needs near");
+  if (hybrid && sortBy !== undefined) throw contradiction("index.search", "hybrid", "sortBy");
+  const ofType = (type: string) => (name: string) => {
+    if (fields.get(name)?.type !== type) throw mustBe(name, `a ${type} field of the index`);
+    return name;
+  };
   const writer = new QueryWriter(fields);
+  const words = writer.text(text ?? "", query);
   const clauses = [
-    ...(text === undefined ? [] : [writer.words("text", text, query.anyWord ? "|" : " ")]),
+    ...(text === undefined || hybrid ? [] : [words]),
     ...writer.conditions(where),
     ...writer.conditions(whereNot).map((clause) => `(-${clause})`),
   ];
+  const neighbors = near?.count ?? (hybrid ? HYBRID_NEIGHBORS : offset + limit);
   let nearest = "";
   if (near !== undefined) {
     checkOptions("near", near, { field: aName, vector: anything, count: aCount });
@@ -113,22 +177,32 @@ export function searchArguments<T>(
       throw new DbError("BAD_CALL", "sortBy needs near.count, the number of neighbors to sort");
     }
     const [field, vector] = [writer.field(near.field), writer.value(vectorBytes(near.vector))];
-    const count = writer.number("count", near.count ?? offset + limit);
-    nearest = `=>[KNN ${count} ${field} ${vector} AS ${DISTANCE}]`;
+    nearest = `=>[KNN ${writer.number("count", neighbors)} ${field} ${vector} AS ${DISTANCE}]`;
   }
-  const order = sortBy === undefined ? [] : ["SORTBY", `@${sortBy}`];
-  if (sortBy !== undefined && query.descending) order.push("DESC");
-  const params = ["PARAMS", writer.params.length, ...writer.params];
-  const options = [...order, "WITHSCORES", "LIMIT", offset, limit, "DIALECT", 2, ...params];
-  return [`(${clauses.join(" ") || "*"})${nearest}`, ...options];
+  return {
+    words,
+    matches: `(${clauses.join(" ") || "*"})`,
+    nearest,
+    neighbors,
+    isHybrid: hybrid,
+    params: writer.params,
+    order: sortBy === undefined ? [] : ["SORTBY", `@${sortBy}`, query.descending ? "DESC" : "ASC"],
+    offset,
+    limit,
+    select: query.select?.slice(),
+    facets: [...new Set(facets)].map(ofType("tag")),
+    facetLimit: query.facetLimit ?? 100,
+    highlight: [...new Set(highlight)].map(ofType("text")),
+    excerptLength: query.excerptLength ?? 200,
+  };
 }
 
 /** Writes clauses, each in parentheses, and collects their parameters. */
 class QueryWriter {
   readonly params: Word[] = [];
-  readonly #fields: ReadonlyMap<string, IndexedField>;
+  readonly #fields: Definition["fields"];
 
-  constructor(fields: ReadonlyMap<string, IndexedField>) {
+  constructor(fields: Definition["fields"]) {
     this.#fields = fields;
   }
 
@@ -149,11 +223,33 @@ class QueryWriter {
     return `@${name.replaceAll(/[^\w\u0080-\uffff]/g, "\\$&")}`;
   }
 
-  words(name: string, text: unknown, operator: string, scope = ""): string {
-    if (typeof text !== "string") throw mustBe(name, "a string");
-    const words = new Set(text.match(WORD)?.map((word) => word.replaceAll(/\\([^])/g, "$1")));
-    if (words.size === 0) return NOTHING;
-    return `(${scope}(${Array.from(words, (word) => this.value(word)).join(operator)}))`;
+  /** Only words get between quotes, and `splitText` leaves no ASCII punctuation in them. */
+  text(text: string, options: GivenQuery, scope = ""): string {
+    const pieces = options.phrases ? text.split(QUOTE) : [text];
+    const terms = pieces.flatMap((piece, at) => {
+      const words = splitText(piece);
+      if (at % 2 === 1) return words.length === 0 ? [] : [`"${words.join(" ")}"`];
+      const last = words.at(-1);
+      const isOpen = options.prefix && at === pieces.length - 1 && piece.endsWith(last ?? "");
+      const termOf = (word: string) => this.#word(word, isOpen && word === last, options.typos);
+      return Array.from(new Set(words), termOf);
+    });
+    return terms.length === 0 ? NOTHING : `(${scope}(${terms.join(options.anyWord ? "|" : " ")}))`;
+  }
+
+  #word(word: string, isPrefix = false, hasTypos = false): string {
+    const exact = this.value(word);
+    const others = isPrefix ? [`${exact}*`] : [];
+    const letters = hasTypos && !WITHOUT_TYPOS.test(word) ? Array.from(word) : [];
+    if (letters.length >= 8) others.push(`%%${exact}%%`);
+    else if (letters.length >= 4) {
+      // The server counts two swapped letters as two edits.
+      const swapped = (letter: string, at: number) =>
+        letters.toSpliced(at, 2, letter, letters[at]!);
+      const swaps = letters.slice(1).map((letter, at) => `"${swapped(letter, at).join("")}"`);
+      others.push(`%${exact}%`, ...swaps);
+    }
+    return others.length === 0 ? exact : `(${exact}|(${others.join("|")})${INEXACT})`;
   }
 
   conditions(filter: object): string[] {
@@ -167,7 +263,10 @@ class QueryWriter {
   #condition(name: string, field: string, value: unknown): string {
     const { type } = this.#fields.get(name)!;
     if (type === "vector") throw mustBe(name, "searched with near");
-    if (type === "text") return this.words(name, value, " ", `${field}:`);
+    if (type === "text") {
+      if (typeof value !== "string") throw mustBe(name, "a string");
+      return this.text(value, {}, `${field}:`);
+    }
     if (type === "tag") {
       if (!["string", "number", "bigint", "boolean"].includes(typeof value))
         throw mustBe(name, "a string");

@@ -128,11 +128,26 @@ function alias(mode: "add" | "update" | "delete"): Change {
         throw new SearchError("Alias conflicts with an existing index name");
       if (target === null) return { put };
       const index = latest(catalog, target);
-      if (index.aliases.length >= limits.searchAliasesMax)
-        throw new SearchError(`ERR an index can have at most ${limits.searchAliasesMax} aliases`);
+      if (index.aliases.length >= limits.searchAliasesMax) throw tooManyAliases();
       return { put: [...put, { ...index, aliases: [...index.aliases, name] }] };
     });
   };
+}
+
+/** The index keeps its ID, so a flush that began before its creation does not drop it. */
+const replace: Change = async (session, args, catalog) => {
+  const found = [1, 2].map((at) => findIndex(session, args, at, UNKNOWN_INDEX));
+  await catalog.change(() => {
+    const [old, index] = [latest(catalog, found[0]!), latest(catalog, found[1]!)];
+    if (old === index) return {};
+    const aliases = [...old.aliases, ...index.aliases];
+    if (aliases.length > limits.searchAliasesMax) throw tooManyAliases();
+    return { remove: [old, index], put: [{ ...index, name: old.name, aliases }] };
+  });
+};
+
+function tooManyAliases(): SearchError {
+  return new SearchError(`ERR an index can have at most ${limits.searchAliasesMax} aliases`);
 }
 
 export const definitionCommands: readonly SessionCommand[] = family("search", [
@@ -193,5 +208,12 @@ export const definitionCommands: readonly SessionCommand[] = family("search", [
     syntax: "alias",
     since: "8.0.0",
     ...changing(alias("delete")),
+  },
+  {
+    name: "kv.indexreplace",
+    summary: "Drops a search index, and gives its name and aliases to another one, atomically.",
+    syntax: "index replacement",
+    since: "0.7.0",
+    ...changing(replace),
   },
 ]);
