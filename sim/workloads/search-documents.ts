@@ -143,7 +143,8 @@ export function drawSearch(random: SimRandom, index: SearchIndex, latest: number
   const rank = (version: number): number =>
     (placeOf(version)[0] - x) ** 2 + (placeOf(version)[1] - y) ** 2;
   const [field, vector] = [random.pick(["place", "sketched"]), Float64Array.from(pointOf(x, y))];
-  const text = `${filter === EVERYTHING ? "*" : `(${filter[0]})`}=>[KNN ${some} @${field} $at AS far]`;
+  const among = filter === EVERYTHING ? "*" : `(${filter[0]})`;
+  const text = `${among}=>[KNN ${some} @${field} $at AS far]`;
   const options = ["PARAMS", "2", "at", bytesOf(pointOf(x, y)), "SORTBY", "far", ...dialect];
   const shape = { limit: some, rank, countsRows: true };
   const margin = field === "place" ? null : marginOf(SKETCHED, vector);
@@ -185,7 +186,7 @@ function searchOf(
   return { words, query, parse };
 }
 
-/** Sorts all matches by a number, which must not depend on the form in which the reply shows it. */
+/** Sorts all matches by a number, which must not depend on its form in the reply. */
 function aggregateOf(index: SearchIndex, filter: Filter, dialect: readonly string[]): Search {
   const steps = `LOAD * LOAD 6 @__key AS key @version AS v SORTBY 2 @v DESC MAX ${ALL_ROWS}`;
   const words = ["FT.AGGREGATE", index.name, filter[0], ...steps.split(" "), ...dialect];

@@ -206,7 +206,7 @@ export const searchLimits: Record<SearchLimit, Limit> = {
     unit: "number",
     description:
       "Documents that `FT.AGGREGATE` reads, its groups, the values of one group, and the " +
-      "distinct values of a facet or `FT.TAGVALS`. Counting by a tag takes any number of documents.",
+      "distinct values of a facet or `FT.TAGVALS`. Counting by a tag has no limit on documents.",
     whenExceeded: "The query fails.",
   },
   searchMemoryBytesMax: {

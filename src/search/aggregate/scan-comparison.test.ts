@@ -1,5 +1,5 @@
-// Compares aggregations and facets with a scan of the documents, in every dialect. The scan computes
-// with JavaScript's values, so it shows any dependence on the form in which a value is returned.
+// Compares aggregations and facets with a scan of the documents, in every dialect. The scan uses
+// JavaScript's values, so it shows any dependence on the form in which a value is returned.
 import { afterEach, expect, test } from "vitest";
 import { changeLimits } from "../../base/limits/limits.ts";
 import { SimRandom } from "../../platform/simulated/sim-random.ts";

@@ -87,13 +87,15 @@ function* countTags(terms: SegmentTerms, field: number, within: RowSet): Steps<F
   const { segment } = terms.view;
   const { rows } = OccurrenceReader;
   const found: Facet[] = [];
+  let [count, last] = [0, -1];
+  const add = (length: number): void => {
+    for (let at = 0; at < length; last = rows[at++]!) {
+      if (rows[at] !== last && hasRow(within, rows[at]!)) count++;
+    }
+  };
   for (const term of segment.termsOf(field)) {
-    let [count, last] = [0, -1];
-    yield* terms.scan(term, (length) => {
-      for (let at = 0; at < length; last = rows[at++]!) {
-        if (rows[at] !== last && hasRow(within, rows[at]!)) count++;
-      }
-    });
+    [count, last] = [0, -1];
+    yield* terms.scan(term, add, within);
     if (count === 0) continue;
     const value = segment.terms.textOf(term);
     checkValueCount(found.push({ value, count, key: "" }));
@@ -146,13 +148,14 @@ function* countWholeValues(
   const marks = [...segment.termsOf(UNLISTED + at)];
   yield* terms.collect({ terms: marks, fields: null }, within, unlisted);
   const rest = without(within, unlisted);
+  const takeBatch = (length: number): void => {
+    for (let next = 0; next < length; next++) if (hasRow(rest, rows[next]!)) take(rows[next]!);
+  };
   // A row without a spelling has a single tag that equals its value, or it has no value.
   for (const kind of [SPELLING + at, at]) {
     const quote = kind === at && on === "JSON" ? '"' : "";
     for (const term of segment.termsOf(kind)) {
-      yield* terms.scan(term, (length) => {
-        for (let next = 0; next < length; next++) if (hasRow(rest, rows[next]!)) take(rows[next]!);
-      });
+      yield* terms.scan(term, takeBatch, within);
       if (count > 0) endGroup(quote + segment.terms.textOf(term) + quote);
     }
   }

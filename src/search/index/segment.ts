@@ -107,7 +107,7 @@ export class Segment {
   readonly #rows = new NumberList();
   /** By field: a row and a label. */
   readonly #sortTexts: (NumberList | undefined)[] = [];
-  /** For each kind of a tag field, the number of its terms, and the latest, which links the rest. */
+  /** For each kind of a tag field, the number of terms, and the latest, which links the rest. */
   readonly #chains = new Map<number, { count: number; last: number }>();
 
   constructor(definition: IndexDefinition) {

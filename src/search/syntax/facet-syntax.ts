@@ -16,9 +16,10 @@ export function parseFacets(
   const reader = new WordReader(words);
   const text = reader.next("KV.FACETS");
   const options = defaultQueryOptions();
-  let [names, count] = [[] as string[], DEFAULT_COUNT];
+  const names: string[] = [];
+  let count = DEFAULT_COUNT;
   while (!reader.isDone) {
-    if (reader.accept("FIELDS")) names = [...names, ...reader.list("FIELDS")];
+    if (reader.accept("FIELDS")) names.push(...reader.list("FIELDS"));
     else if (reader.accept("COUNT")) count = reader.integer("COUNT");
     else if (!readQueryOption(reader, options)) {
       throw unsupported(`the argument '${reader.next("KV.FACETS")}' of KV.FACETS`);

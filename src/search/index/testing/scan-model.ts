@@ -120,9 +120,8 @@ export class ScanModel {
     const values = this.rows
       .filter((row) => this.#matches(query.filter, row))
       .map((row) => row.values[field] as (string | number)[])
-      .flatMap((own) => [
-        ...new Set(own.map((v) => (typeof v === "string" ? v.toLowerCase() : v))),
-      ]);
+      .map((own) => own.map((each) => (typeof each === "string" ? each.toLowerCase() : each)))
+      .flatMap((own) => Array.from(new Set(own)));
     return [...new Set(values)]
       .sort((left, right) => (left < right ? -1 : 1))
       .map((value) => [value, values.filter((each) => each === value).length]);
