@@ -46,10 +46,13 @@ export class DocumentCopy {
 
   *#copyHash(): Steps<StoredDocument> {
     const values = new Map<string, Uint8Array | null>();
+    let hash = new StoredHash(this.#record);
     for (const field of this.definition.fields) {
-      const value = new StoredHash(this.#record).get(field.path, bytesMaxOf(field) + 1);
+      const value = hash.get(field.path, bytesMaxOf(field) + 1);
       values.set(field.path, value);
-      if (value !== null && value.length > STEP_BYTES / 16) yield;
+      if (value === null || value.length <= STEP_BYTES / 16) continue;
+      yield;
+      hash = new StoredHash(this.#record);
     }
     const entries = (): never => {
       throw new InvariantError("an index reads only its own fields");

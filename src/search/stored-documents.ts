@@ -24,6 +24,10 @@ const FIELD_BYTES = 256;
 /** A step over a JSON document does about this much work, as `JsonBudget` counts it. */
 const STEP_WORK = 1_000;
 
+/** Most names of fields fit into this, so that a lookup allocates nothing. */
+const nameBytes = Buffer.alloc(64);
+const nameView = viewOf(nameBytes);
+
 /** A key of database 0 with a document, at one instant. */
 export interface DocumentRecord {
   readonly keyspace: Keyspace;
@@ -45,16 +49,20 @@ export function storedDocument(on: IndexDefinition["on"], record: DocumentRecord
 export class StoredHash implements HashDocument {
   readonly on = "HASH";
   readonly #record: DocumentRecord;
+  readonly #keyView: DataView;
 
   constructor(record: DocumentRecord) {
     this.#record = record;
+    this.#keyView = viewOf(record.key);
   }
 
   /** A value that is longer than `bytesMax` is cut off there. */
   get(field: string, bytesMax: number = Infinity): Uint8Array | null {
     const hash = this.#open(this.#record.keyspace.hashes.get(0), this.#record.find());
-    const name = Buffer.from(field, "latin1");
-    return hash.find(name, viewOf(name), 0, name.length) ? valueOf(hash, bytesMax) : null;
+    const name = field.length <= nameBytes.length ? nameBytes : Buffer.alloc(field.length);
+    for (let at = 0; at < field.length; at++) name[at] = field.charCodeAt(at);
+    const view = name === nameBytes ? nameView : viewOf(name);
+    return hash.find(name, view, 0, field.length) ? valueOf(hash, bytesMax) : null;
   }
 
   *entries(): Steps<(readonly [name: string, value: Uint8Array])[]> {
@@ -81,7 +89,7 @@ export class StoredHash implements HashDocument {
 
   #open(hash: HashValue, ref: Ref): HashValue {
     const { keyspace, key, nowMs } = this.#record;
-    hash.open(0, key, viewOf(key), 0, key.length, ref);
+    hash.open(0, key, this.#keyView, 0, key.length, ref);
     if (!hash.isExpiryEnabled) return hash;
     const before = keyspace.nowMs;
     keyspace.nowMs = nowMs;

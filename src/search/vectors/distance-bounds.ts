@@ -44,7 +44,10 @@ export class DistanceBounds {
    */
   scan(block: VectorBlock, count: number, hasFloors: boolean, sink: BoundsSink): void {
     const batch = Math.floor(WINDOW_BYTES / this.#codes.length);
-    if (2 * count < block.count) prefetch(block.codes, this.#codes.length, count);
+    if (2 * count < block.count) {
+      prefetch(block.codes, this.#codes.length, count);
+      prefetch(block.measures, MEASURES, count);
+    }
     for (let from = 0; from < count; from += batch) {
       this.#multiply(block, from, Math.min(count, from + batch));
       this.#report(block, from, Math.min(count, from + batch), hasFloors, sink);

@@ -54,7 +54,7 @@ export class Kernel {
     this.results = new Int32Array(memory.buffer, RESULTS_AT, WINDOW_VECTORS);
     this.#floats = new Float32Array(memory.buffer, 0, DIMENSIONS_MAX);
     this.#signs = new Float32Array(memory.buffer, SIGNS_AT, ROUNDS * DIMENSIONS_MAX);
-    // These signs, from a xorshift generator, decide results. They must be the same in all releases.
+    // These signs, from a xorshift generator, decide results, so they must never change.
     for (let at = 0, state = 1; at < this.#signs.length; at++) {
       state ^= state << 13;
       state ^= state >>> 17;

@@ -38,7 +38,11 @@ const touched = new Int32Array(1);
  * Loads the cache lines of the selected vectors, each of which has `width` items. The misses of
  * these loads overlap, unlike those of copies that follow each other.
  */
-export function prefetch(items: Int8Array | Int32Array, width: number, count: number): void {
+export function prefetch(
+  items: Int8Array | Int32Array | Float64Array,
+  width: number,
+  count: number,
+): void {
   const step = 64 / items.BYTES_PER_ELEMENT;
   let sum = 0;
   for (let at = 0; at < count; at++) {

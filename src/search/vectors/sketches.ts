@@ -10,7 +10,7 @@ import { lengthOf, type Vector } from "./vector-values.ts";
 const EFFORT_DEFAULT = 10;
 const EFFORT_EXACT = 1_000;
 /** If less than this share of a block is wanted, copying only those sketches is faster. */
-const SPARSE_SHARE = 1 / 8;
+const SPARSE_SHARE = 1 / 24;
 /** Covers the rounding errors of a Euclidean floor, relative to the squared lengths. */
 const SLACK = 1e-9;
 const tables = new Map<number, Float64Array>();

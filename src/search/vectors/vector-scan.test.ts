@@ -186,7 +186,7 @@ describe.each(METRICS)("%s", (metric) => {
     const next = (size = 1 + dice.signed() / 8): Float32Array =>
       new Float32Array(80).map(() => dice.signed() * size);
     for (let row = 0; row < 4_000; row++) {
-      const isWanted = dice.below(row < 2_048 ? 2 : 20) === 0;
+      const isWanted = dice.below(row < 2_048 ? 2 : 40) === 0;
       collection.add(0, `${row}`, hashDocument(new Uint8Array(next().buffer)), isWanted);
     }
     const found = [0, 0];
