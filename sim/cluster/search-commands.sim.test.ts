@@ -84,6 +84,20 @@ describe("replies", () => {
     expect(await last("FT.SEARCH books * LIMIT 0 20")).toMatch(/^ERR the results exceed/);
   });
 
+  test.each([1, 3])("a page of %i shards does not load what it skips", async (shards) => {
+    const { send, last } = await start(1, shards);
+    const data = "x".repeat(1_000);
+    await send(...Array.from({ length: 60 }, (_, n) => `HSET b:n${n} year ${n} data ${data}`));
+    const query = "FT.SEARCH books * SORTBY year RETURN 1 data LIMIT";
+    for (const searchRanksMax of [100, 25]) {
+      changeLimits({ searchReplyBytesMax: 5_000, searchRanksMax });
+      expect(await last(`${query} 50 1`)).toEqual(["62", "b:n50", ["data", data]]);
+      expect(await last(`${query} 999990 1`)).toEqual(["62"]);
+      expect(await last(`${query} 0 51`)).toMatch(/^ERR the search result is too large/);
+    }
+    expect(await last(`${KEYS} LIMIT 0 1000000`)).toHaveLength(63);
+  });
+
   test.each([1, 3])("FT.INFO counts the documents and failures of %i shards", async (shards) => {
     const { last } = await start(1, shards);
     const info = await last("HSET b:3 year soon", "HSET b:4 year later", "FT.INFO books");
