@@ -56,7 +56,13 @@ export function encodeShardRequest(request: ShardRequest): Uint8Array {
 }
 
 /** JSON has no infinities, so a number is written as a list of its text. */
-function plainRank({ key, score, sortKey }: Ranked): object {
+interface PlainRank {
+  readonly key: string;
+  readonly score: [string];
+  readonly sortKey: [string] | string | null;
+}
+
+function plainRank({ key, score, sortKey }: Ranked): PlainRank {
   return {
     key,
     score: [`${score}`],
@@ -64,7 +70,7 @@ function plainRank({ key, score, sortKey }: Ranked): object {
   };
 }
 
-function rankOf({ key, score, sortKey }: Ranked): Ranked {
+function rankOf({ key, score, sortKey }: PlainRank): Ranked {
   return { key, score: Number(score), sortKey: Array.isArray(sortKey) ? Number(sortKey) : sortKey };
 }
 
@@ -88,7 +94,7 @@ export function* answerShardRequest(
     return encodeJson(plainCounts(yield* countTerms(snapshot, shardQuery.query)));
   const counts = injectedBugs.searchScoresPerShard ? null : request.counts;
   const window = request.window && { ...request.window };
-  if (window?.after !== undefined) window.after = rankOf(window.after);
+  if (window?.after !== undefined) window.after = rankOf(window.after as unknown as PlainRank);
   const asked = { ...shardQuery, usesSketches: request.usesSketches };
   return yield* encodeHits(
     yield* runQuery(snapshot, asked, counts && countsOf(counts), source, window, memory),

@@ -1,4 +1,5 @@
 // Tests that pages are right and load few documents, also if writes move them between rounds.
+import { deepStrictEqual } from "node:assert";
 import { afterEach, expect, test } from "vitest";
 import { changeLimits } from "../../base/limits/limits.ts";
 import type { DocumentSource } from "../documents.ts";
@@ -70,7 +71,7 @@ class Shards {
     });
     const { loads } = this;
     const { total, hits } = this.ask(words);
-    expect([page.total, page.hits]).toEqual([total, hits.slice(shardQuery.offset)]);
+    deepStrictEqual([page.total, page.hits], [total, hits.slice(shardQuery.offset)]);
     return loads;
   }
 
@@ -101,7 +102,7 @@ test.each([1, 3])("a sample locates a deep page in %i shards", async (count) => 
   for (const offset of [201, 1_100, 1_495, 999_990]) {
     expect(await shards.check("*", `SORTBY n LIMIT ${offset} 10`)).toBeLessThanOrEqual(10 * count);
     expect(shards.rounds).toBe(3);
-    if (offset < 1_500) expect(shards.ranksMax).toBeLessThan(850);
+    expect(shards.ranksMax).toBeLessThan(0.75 * Math.max(1_100, offset));
   }
 });
 

@@ -42,7 +42,7 @@ export class SegmentScores {
   readonly #scorer: Scorer;
   readonly #counts: TermCounts;
   readonly #matches: RowSet;
-  /** The number of matches before each 32 rows that have one. The arrays below have one item per match. */
+  /** The matches before each 32 rows that have one. The arrays below have one item per match. */
   readonly #ranks: Int32Array;
   readonly #scores: Float64Array;
   readonly #frequencies: Float64Array;

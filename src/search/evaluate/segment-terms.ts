@@ -84,7 +84,7 @@ export class SegmentTerms {
     }
   }
 
-  /** Estimates how many rows match a node, without reading its occurrences or scanning the terms. */
+  /** Estimates how many rows match a node, without reading occurrences or scanning terms. */
   *estimate(node: QueryNode): Steps<number> {
     const isExact =
       node.kind === "tags"
@@ -182,7 +182,7 @@ export class SegmentTerms {
     return [...groups, { name: `+${stem}`, terms, fields: stemmed }];
   }
 
-  /** As one term, a pattern favors no rare word, and has one count however many words it matches. */
+  /** As one term, a pattern favors no rare word, and needs one count for all its words. */
   *#pattern(text: string, match: Pattern, fields: Uint8Array | null): Steps<TermGroup[]> {
     let terms: readonly number[] = yield* this.#expand(WORD, text, match);
     if (terms.length === 0) return [];
