@@ -1,5 +1,4 @@
 // Assembles a node and its server on the real platform, for the CLI and for embedded databases.
-import { getHeapStatistics } from "node:v8";
 import type { LogMessage } from "../base/log-messages.ts";
 import { DbError } from "../base/errors.ts";
 import { ClusterNode } from "../cluster/cluster-node.ts";
@@ -31,7 +30,7 @@ import {
 } from "../server/core/server-options.ts";
 import { discoveryOf, type NodeConfig } from "./node-config.ts";
 import { describeNode, settingsOf } from "./node-description.ts";
-import { processCpuMs, ProcessMeter, usableResources } from "./process-meter.ts";
+import { heapLimitBytes, processCpuMs, ProcessMeter, usableResources } from "./process-meter.ts";
 import { release } from "../base/release.ts";
 import { scriptThreads } from "./script-threads.ts";
 
@@ -121,7 +120,7 @@ export async function openCluster(
       random: nodeRandom,
       disk: platform.disk,
       bootId: platform.bootId,
-      heapBytes: getHeapStatistics().heap_size_limit,
+      heapBytes: heapLimitBytes(),
       threads: scriptThreads,
       network,
       authenticator: nodeAuthenticator,

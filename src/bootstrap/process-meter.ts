@@ -2,6 +2,7 @@
 // size from the available memory.
 import { totalmem } from "node:os";
 import { monitorEventLoopDelay, performance } from "node:perf_hooks";
+import { getHeapStatistics } from "node:v8";
 import { memoryLimit } from "../platform/system/control-groups.ts";
 import { usableCores } from "../platform/system/cores.ts";
 import { isOutOfDescriptors } from "../platform/system/descriptors.ts";
@@ -36,6 +37,11 @@ export function usableMemory(hostBytes: number, limit: number): number {
  */
 function availableMemory(): number {
   return usableMemory(usableMemory(totalmem(), process.constrainedMemory?.() ?? 0), memoryLimit());
+}
+
+/** Returns the size at which the JavaScript heap ends the process. */
+export function heapLimitBytes(): number {
+  return getHeapStatistics().heap_size_limit;
 }
 
 /** Returns the memory and cores of the host or container that this process can use. */

@@ -21,7 +21,7 @@ const COMMANDS = [
   "FT.TAGVALS i g",
 ].map((line) => line.split(" ").map((word, at) => (at === 2 ? word.replaceAll("_", " ") : word)));
 const ODD_WORDS = ["", "0", "-1", "4294967296", "1e999", "nan", "__proto__", "\r\n", "\0\xff"];
-const ODD_CHARACTERS = [...'\\()[]{}|"$@*%-', "\xc3", "(".repeat(5000)];
+const ODD_CHARACTERS = [...'\\()[]{}|"$@*%-\xc3'.split(""), "(".repeat(5000)];
 
 /** Lists the commands that differ from a valid one in one argument, or that end early. */
 function* damaged(words: readonly string[]): Generator<readonly string[]> {
@@ -46,7 +46,7 @@ beforeAll(async () => {
   const nodeOptions = ["--max-old-space-size=128"];
   server = await KvorumServer.start(lab, { ...SINGLE_NODE, fsync: "no", nodeOptions });
   await server.with(async (connection) => {
-    expect(await connection.send(...CREATE.split(" "))).toBe("+OK");
+    await connection.call(...CREATE.split(" "));
     const fields = ["t", "one two x y", "g", "a,b", "n", "1", "p", "1,2", "v", "12345678"];
     await connection.call("HSET", "d:1", ...fields);
   });
@@ -68,7 +68,7 @@ test.each(COMMANDS.map((words) => [words.join(" "), words] as const))(
           );
           if (kind !== "error") continue;
           errors++;
-          expect(text, line.join(" ").slice(0, 300)).not.toContain(INTERNAL_ERROR);
+          expect(`${line.join(" ").slice(0, 300)}: ${text}`).not.toContain(INTERNAL_ERROR);
         }
         await connection.call("FT.DROPINDEX", "other");
         expect(errors).toBeGreaterThan(words.length);

@@ -53,7 +53,7 @@ export class GatewayQuery {
           if (value === undefined) slices.runLater("paused", turn);
           else value.then(() => slices.run("paused", turn), reject);
         } catch (error) {
-          reject(error as Error);
+          reject(error);
         }
       };
       slices.run("new", turn);

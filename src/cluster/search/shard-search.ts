@@ -238,10 +238,12 @@ export class ShardSearch {
     const { indexes } = this.#shard;
     let isNotified = true;
     for (;;) {
+      this.#hasPlace = this.#host.admit(this, this.#shard);
       // A lookup ends in its first turn, and so needs no place.
-      const mayTry = this.#pauses === 0 && !this.holdsTxns;
-      while (!(this.#hasPlace = this.#host.admit(this, this.#shard)) && !mayTry)
+      if (!this.#hasPlace && (this.#pauses > 0 || this.holdsTxns)) {
         yield this.#wait(() => "other queries");
+        continue;
+      }
       const nowMs = this.#readTime();
       const index = nowMs === null ? null : indexes.current(this.#definition, nowMs);
       if (index !== null && index !== "behind") {

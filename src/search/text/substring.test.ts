@@ -1,4 +1,5 @@
-import fc from "fast-check";
+// Compares the linear matcher with a test of each position.
+import * as fc from "fast-check";
 import { expect, test } from "vitest";
 import { Substring } from "./substring.ts";
 
