@@ -1,5 +1,5 @@
 // The vectors of one block that a scan looks at next.
-import { nextRow, type RowSet } from "../index/row-sets.ts";
+import type { RowSet } from "../index/row-sets.ts";
 import { WINDOW_VECTORS } from "./kernel.ts";
 import type { VectorBlock } from "./vector-column.ts";
 
@@ -14,19 +14,19 @@ export function isWanted(wanted: RowSet, row: number): boolean {
 }
 
 /** Fills `selectedEntries` with the vectors of the wanted rows, and returns their number. */
-export function selectRows({ rows, count }: VectorBlock, wanted: RowSet): number {
+export function selectRows({ rows, count, isRegular }: VectorBlock, wanted: RowSet): number {
   let selected = 0;
-  for (let entry = 0; entry < count;) {
-    const row = rows[entry]!;
-    if (isWanted(wanted, row)) {
-      selectedEntries[selected++] = entry++;
-      continue;
+  if (!isRegular) {
+    for (let entry = 0; entry < count; entry++)
+      if (isWanted(wanted, rows[entry]!)) selectedEntries[selected++] = entry;
+    return selected;
+  }
+  const first = rows[0]!;
+  for (let at = first >>> 5; at < wanted.length && 32 * at < first + count; at++) {
+    for (let bits = wanted[at]! | 0; bits !== 0; bits &= bits - 1) {
+      const entry = 32 * at + 31 - Math.clz32(bits & -bits) - first;
+      if (entry >= 0 && entry < count) selectedEntries[selected++] = entry;
     }
-    const next = nextRow(wanted, row);
-    if (next < 0 || next > rows[count - 1]!) break;
-    // Usually, each row has one vector.
-    entry = Math.min(count - 1, entry + next - row);
-    while (rows[entry - 1]! >= next) entry--;
   }
   return selected;
 }

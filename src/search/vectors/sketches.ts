@@ -79,12 +79,8 @@ export class SketchProbe {
     for (let at = rows[0]! >>> 5; at < end; at++) wantedRows += countBits(wanted[at]!);
     const isSparse = wantedRows < block.count * SPARSE_SHARE;
     const count = isSparse ? selectRows(block, wanted) : block.count;
-    if (isSparse) prefetch(sketches, SKETCH_WORDS, count);
+    if (isSparse) gather(sketches, count, words);
     else words.set(sketches);
-    for (let at = 0; isSparse && at < count; at++) {
-      const [from, to] = [selectedEntries[at]! * SKETCH_WORDS, at * SKETCH_WORDS];
-      for (let word = 0; word < SKETCH_WORDS; word++) words[to + word] = sketches[from + word]!;
-    }
     kernel.sketch.set(this.#sketch);
     const found: number[] = [];
     for (let at = 0, all = kernel.compare(count, this.#bitsMax(block, limit)); at < all; at++) {
@@ -142,5 +138,15 @@ export class SketchProbe {
       else low = middle;
     }
     return low;
+  }
+}
+
+/** Copies the selected sketches. */
+function gather(sketches: Int32Array, count: number, words: Int32Array): void {
+  prefetch(sketches, SKETCH_WORDS, count);
+  for (let at = 0; at < count; at++) {
+    const from = selectedEntries[at]! * SKETCH_WORDS;
+    for (let word = 0; word < SKETCH_WORDS; word++)
+      words[at * SKETCH_WORDS + word] = sketches[from + word]!;
   }
 }

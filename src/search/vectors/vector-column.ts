@@ -65,6 +65,8 @@ export interface VectorBlock {
   readonly codes: Int8Array;
   readonly measures: Float64Array;
   readonly sketches: Int32Array;
+  /** Whether consecutive rows have one vector each, which is usual. */
+  isRegular: boolean;
   /** The range of the lengths. */
   shortest: number;
   longest: number;
@@ -103,6 +105,7 @@ export class VectorColumn {
     block.longest = Math.max(block.longest, length);
     if (this.#sketchWords > 0)
       block.sketches.set(sketchOf(vector, length), block.count * SKETCH_WORDS);
+    block.isRegular &&= block.count === 0 || row === block.rows[0]! + block.count;
     block.rows[block.count++] = row;
   }
 
@@ -119,6 +122,7 @@ export class VectorColumn {
       codes: new Int8Array(capacity * this.#stride),
       measures: new Float64Array(capacity * MEASURES),
       sketches: new Int32Array(capacity * this.#sketchWords),
+      isRegular: true,
       shortest: Infinity,
       longest: 0,
     };
@@ -128,10 +132,11 @@ export class VectorColumn {
   }
 
   #resizeLast(capacity: number): VectorBlock {
-    const { count, rows, codes, measures, sketches, shortest, longest } = this.blocks.pop()!;
+    const { rows, codes, measures, sketches, ...summary } = this.blocks.pop()!;
+    const { count } = summary;
     this.#capacity -= rows.length;
     const block = this.#addBlock(capacity);
-    Object.assign(block, { count, shortest, longest });
+    Object.assign(block, summary);
     block.sketches.set(sketches.subarray(0, count * this.#sketchWords));
     block.rows.set(rows.subarray(0, count));
     block.codes.set(codes.subarray(0, count * this.#stride));
