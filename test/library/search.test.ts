@@ -1,7 +1,6 @@
 // Tests `db.index`, embedded and over a socket, and search on the server of `kvorum/testing`.
 import { Redis } from "ioredis";
 import { afterAll, beforeAll, beforeEach, describe, expect, onTestFinished, test } from "vitest";
-import { limits } from "../../src/base/limits/limits.ts";
 import type { ExcerptPart } from "../../src/client/search/excerpts.ts";
 import { startTestServer } from "../../src/embedded/test-server/start.ts";
 import { connect, type Database, open, type SearchQuery, vectorBytes } from "../../src/index.ts";
@@ -235,11 +234,12 @@ describe.each([
       }
     });
 
-    test("a prefix with too many completions counts as a word", async () => {
-      const body = Array.from({ length: limits.searchExpansionsMax + 1 }, (_, at) => `w${at}`);
+    test("a prefix can have any number of completions", async () => {
+      const body = Array.from({ length: 10_001 }, (_, at) => `w${at}`);
       const index = await indexOf([{ body: body.join(" ") }, { body: "w" }]);
       expect((await index.search({ text: "w", prefix: true, select: [] })).hits).toMatchObject([
         { key: "1", value: {} },
+        { key: "0", value: {} },
       ]);
     });
 

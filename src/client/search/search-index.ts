@@ -1,5 +1,4 @@
 // `db.index`: the library's handle for a search index.
-import { codeOf } from "../../base/errors.ts";
 import { textOrBytes } from "../../resp/values.ts";
 import { limitArguments } from "../input/argument-limits.ts";
 import { aBoolean, aCount, aString, checked } from "../input/checks.ts";
@@ -14,7 +13,7 @@ import {
 } from "./index-fields.ts";
 import { IndexVersions } from "./index-versions.ts";
 import { SearchPage } from "./search-page.ts";
-import { type GivenQuery, planOf, type SearchPageQuery } from "./search-query.ts";
+import { planOf, type SearchPageQuery } from "./search-query.ts";
 
 /** A found hash. As in `toObject`, values are text, but vectors and invalid UTF-8 remain bytes. */
 export type FoundHash<T> = {
@@ -117,19 +116,10 @@ export class SearchIndex<T, Value = T> {
   search<Facet extends SearchFieldName<T> = never, Marked extends SearchFieldName<T> = never>(
     query?: SearchPageQuery<T, Facet, Marked>,
   ): Promise<SearchResult<Value, Facet, Marked>>;
-  async search(given: object = {}): Promise<unknown> {
-    const [link, definition, query] = [this.#link, this.#definition, given as GivenQuery];
+  async search(query: object = {}): Promise<unknown> {
+    const [link, definition] = [this.#link, this.#definition];
     const plan = planOf(definition, query);
-    try {
-      return await this.#versions.query((name) =>
-        new SearchPage(link, name, definition, plan).fetch(),
-      );
-    } catch (error) {
-      // The first letters that a user types can have more completions than a query may match.
-      const isTooWide = codeOf(error) === "ERR" && String(error).includes("patterns of the query");
-      if (!isTooWide || !query.prefix) throw error;
-      return this.search({ ...given, prefix: false });
-    }
+    return this.#versions.query((name) => new SearchPage(link, name, definition, plan).fetch());
   }
 
   /**

@@ -120,7 +120,7 @@ export interface QueryPlan extends Required<Omit<GivenQuery, keyof SearchQuery<{
 export const DISTANCE = "__kvorum_distance";
 const NOTHING = "(-*)";
 const HYBRID_NEIGHBORS = 100;
-/** A rare completion or misspelling would otherwise have a higher score than the word itself. */
+/** Documents with the word itself come before those with a completion or misspelling. */
 const INEXACT = "=>{$weight:0.001}";
 const QUOTE = /["“”„«»]/;
 /** Digits identify something, and in Chinese or Japanese one character is a different word. */
