@@ -193,6 +193,17 @@ describe.each([
       return index;
     }
 
+    test("pages of approximate neighbors need their count", async () => {
+      const index = await indexOf([{ v: [1] }, { v: [2] }]);
+      const second = (given) =>
+        index.search({ near: { field: "v", vector: [0], ...given }, offset: 1 }).then(
+          ({ hits }) => hits.map(({ key }) => key),
+          ({ code }) => code,
+        );
+      expect(await second({ count: 2 })).toEqual(["1"]);
+      expect(await second({})).toEqual(type === "json" ? "BAD_CALL" : ["1"]);
+    });
+
     test("prefixes, typos and phrases", async () => {
       const titles = [
         "editor tools",

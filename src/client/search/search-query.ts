@@ -49,7 +49,10 @@ export interface SearchNeighbors<T> {
   readonly field: SearchFieldName<T>;
   /** The vector to compare with. */
   readonly vector: ArrayLike<number>;
-  /** The number of neighbors. Default: `offset + limit`, or 100 with `hybrid`. */
+  /**
+   * The number of neighbors. Default: `offset + limit`, or 100 with `hybrid`. To page through those
+   * of an `approximate` field, give the same count for all pages.
+   */
   readonly count?: number;
 }
 
@@ -175,6 +178,12 @@ export function planOf({ fields }: Definition, query: GivenQuery): QueryPlan {
     checkOptions("near", near, { field: aName, vector: anything, count: aCount });
     if (sortBy !== undefined && near.count === undefined) {
       throw new DbError("BAD_CALL", "sortBy needs near.count, the number of neighbors to sort");
+    }
+    // The approximate neighbors for different counts have different orders, so pages would overlap.
+    const isApproximate = fields.get(near.field)?.attribute.includes("HNSW") === true;
+    if (isApproximate && offset > 0 && !hybrid && near.count === undefined) {
+      const text = "paging through approximate neighbors needs the same near.count for all pages";
+      throw new DbError("BAD_CALL", text);
     }
     const [field, vector] = [writer.field(near.field), writer.value(vectorBytes(near.vector))];
     nearest = `=>[KNN ${writer.number("count", neighbors)} ${field} ${vector} AS ${DISTANCE}]`;
