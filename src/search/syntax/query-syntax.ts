@@ -47,6 +47,8 @@ const EDITS_MAX = 3;
 /** More words than a document can have. */
 const ANY_SLOP = 2 ** 30;
 const NONE: QueryNode = { kind: "none" };
+/** A parameter such as a dash. It is left out beside words, and otherwise matches nothing. */
+const NO_WORDS: QueryNode = { kind: "none" };
 
 /** Null is a clause that has only stop words. It is left out of the clause around it. */
 type Clause = QueryNode | null;
@@ -161,7 +163,10 @@ class QueryParser {
   }
 
   #combine(clauses: readonly Clause[], isUnion: boolean): Clause {
-    const children = clauses.filter((clause) => clause !== null);
+    const isText = (node: QueryNode): boolean =>
+      node.kind === "word" || (node.kind === "and" && this.#divided.has(node));
+    let children = clauses.filter((clause) => clause !== null);
+    if (children.some(isText)) children = children.filter((node) => node !== NO_WORDS);
     if (children.length <= 1) return children[0] ?? null;
     return isUnion ? { kind: "or", children } : this.#intersection(children, {});
   }
@@ -184,7 +189,10 @@ class QueryParser {
     if (this.#depth++ > limits.searchDepthMax) {
       throw new SearchError(`ERR the query is nested more than ${limits.searchDepthMax} deep`);
     }
+    const isParameter = this.#tokens.peek().kind === "parameter";
     let node = this.#operand();
+    // A field or parentheses make a condition, which must not be lost.
+    if (node === NO_WORDS && !isParameter) node = NONE;
     this.#depth--;
     const attributes = readAttributes(this.#tokens, node?.kind === "vectorRange");
     if (attributes === null || node === null) return node;
@@ -252,11 +260,11 @@ class QueryParser {
    * spaces form a phrase.
    *
    * @param match A number allows that many edits in each word.
-   * @param isData Whether a term without words matches nothing, instead of being left out.
+   * @param isData Whether a term without words is `NO_WORDS`, instead of being left out.
    */
   #text(text: string, match: Match | number, isData = false): Clause {
     const words = this.#wordsIn(text, match === "wildcard");
-    if (words.length === 0) return isData ? NONE : null;
+    if (words.length === 0) return isData ? NO_WORDS : null;
     const runs: QueryNode[][] = [];
     for (const [at, { text: word, isUnspaced, continuesRun }] of words.entries()) {
       if (!continuesRun && (match !== "wildcard" || at === 0)) runs.push([]);

@@ -52,7 +52,14 @@ describe.each(["", "PLAINTEXT"])("an index with [%s]", (options) => {
     expect(query(`$p${phrase}`, "my文件…now")).toBe(true);
     expect(query(`$p${phrase}`, "open…文件")).toBe(false);
     expect(query("$p", "open…文件")).toBe(true);
-    expect(query("open $p", "…")).toBe(false);
+  });
+
+  test("a parameter without words is left out only beside other words", () => {
+    const params = ["PARAMS", "6", "a", "guide", "dash", "—", "b", "user’s", "DIALECT", "2"];
+    const found = ["(($a $dash $b))", "@t:($dash $b)", "$a|$dash"];
+    const missed = ["$dash", "$dash $dash", "$dash -other", "($dash) $a", "@t:$dash $a"];
+    const isFound = (query: string) => finds(options, "guide — user’s", query, ...params);
+    expect([...found, ...missed].filter(isFound)).toEqual(found);
   });
 });
 
