@@ -12,13 +12,14 @@ const INDEX_OPTIONS = [
   ["score_field", "SCORE_FIELD", "__score"],
   ["payload_field", "PAYLOAD_FIELD", "__payload"],
 ] as const;
-/** The entries of a vector field, with their option. The others only tune approximate search. */
+/** The entries of a vector field, with their option. The others have no effect in Kvorum. */
 const VECTOR_OPTIONS = [
   ["data_type", "TYPE"],
   ["dim", "DIM"],
   ["distance_metric", "DISTANCE_METRIC"],
   ["M", "M"],
   ["ef_construction", "EF_CONSTRUCTION"],
+  ["ef_runtime", "EF_RUNTIME"],
 ] as const;
 const FLAGS: ReadonlySet<string> = new Set([
   "CASESENSITIVE",
@@ -53,6 +54,8 @@ function fieldWords(attribute: ReplyValue): string[] {
   if (values.has("WEIGHT")) words.push("WEIGHT", String(Number(get("WEIGHT"))));
   if (get("SEPARATOR") !== "") words.push("SEPARATOR", get("SEPARATOR"));
   if (get("type") === "VECTOR") {
+    // Only some servers list the default, which must not make two definitions differ.
+    if (get("ef_runtime") === "10") values.delete("ef_runtime");
     const known = VECTOR_OPTIONS.filter(([name]) => values.has(name));
     words.push(get("algorithm"), ...counted(known.flatMap(([name, as]) => [as, get(name)])));
   }

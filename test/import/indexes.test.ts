@@ -11,9 +11,10 @@ const lab = new Lab();
 afterAll(() => lab.close());
 
 const BOOKS =
-  "FT.CREATE books PREFIX 2 b: c: SCORE 0.5 STOPWORDS 1 of SCHEMA title AS SORTABLE TEXT " +
+  "FT.CREATE books LANGUAGE german PLAINTEXT SKIPINVALID " +
+  "PREFIX 2 b: c: SCORE 0.5 STOPWORDS 1 of SCHEMA title AS SORTABLE TEXT " +
   "WEIGHT 2 NOSTEM tags TAG SEPARATOR ; CASESENSITIVE INDEXMISSING year NUMERIC SORTABLE " +
-  "v VECTOR HNSW 8 TYPE FLOAT32 DIM 2 DISTANCE_METRIC IP M 8";
+  "v VECTOR HNSW 10 TYPE FLOAT32 DIM 2 DISTANCE_METRIC IP M 8 EF_RUNTIME 1000";
 
 test.each([[[]], [["--finish"]]])(
   "creates missing indexes, and keeps others: %j",
@@ -39,6 +40,7 @@ test.each([[[]], [["--finish"]]])(
       ((await each.request("FT.INFO", "books")) as unknown[]).slice(0, 8),
     );
     expect(await definitions[1]).toEqual(await definitions[0]);
+    expect(String(await definitions[1])).toMatch(/PLAINTEXT,SKIPINVALID.*german.*ef_runtime,1000/);
     expect(output).toContain('left behind: search index "json": Kvorum has a different one');
     expect((await importer.run(url, "--compare"))[1]).not.toContain('"books"');
   },
@@ -61,6 +63,13 @@ function wordsOf(options: string, attribute: string): string[] {
 test("ignores the defaults that Redis lists", () => {
   const words = wordsOf("default_language english score_field __score", "TEXT WEIGHT 1 SORTABLE");
   expect(parseDefinition(words).fields).toMatchObject([{ path: "a", name: "b", isSortable: true }]);
+});
+
+test("keeps an EF_RUNTIME other than the default", () => {
+  const vector = "VECTOR algorithm HNSW data_type FLOAT32 dim 2 distance_metric L2 ef_runtime";
+  const tuningOf = (effort: number) =>
+    parseDefinition(wordsOf("default_score 1", `${vector} ${effort}`)).fields[0]!["tuning"];
+  expect([10, 200].map(tuningOf)).toEqual([{}, { EF_RUNTIME: 200 }]);
 });
 
 test.each([

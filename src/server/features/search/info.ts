@@ -58,7 +58,9 @@ function optionsOf(field: Field): Record<string, Value> {
   const { algorithm, vectorType, dimensions, metric, tuning } = field;
   const common = { algorithm, data_type: vectorType, dim: dimensions, distance_metric: metric };
   if (algorithm === "FLAT") return common;
-  return { ...common, M: tuning["M"] ?? 16, ef_construction: tuning["EF_CONSTRUCTION"] ?? 200 };
+  const { M = 16, EF_CONSTRUCTION = 200, EF_RUNTIME = 10 } = tuning;
+  const effort = EF_RUNTIME !== 10 && { ef_runtime: EF_RUNTIME };
+  return { ...common, M, ef_construction: EF_CONSTRUCTION, ...effort };
 }
 
 /** In RESP2, the flags follow the pairs. Redis OM depends on their order. */
