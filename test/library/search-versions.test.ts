@@ -107,6 +107,25 @@ test.each([false, true])("instances can start at once, with replace: %s", async 
   for (const index of handles) expect(await totalOf(index, { text: "cafe" })).toBe(1);
 });
 
+test("text is divided as in 0.6.0 for an index of that release", async () => {
+  await db.command(...OLD_CREATE);
+  const text = "C:\\Users\\ann — invoice’s";
+  await db.hash("t:2").set({ title: text });
+  const searches = [];
+  const index = intercepted(BASE, (command, send) => {
+    if (command[0] === "FT.SEARCH") searches.push(command);
+    return send();
+  });
+  const totals = async () => [
+    await totalOf(index, { text }),
+    await totalOf(index, { where: { title: text } }),
+  ];
+  expect(await totals()).toEqual([1, 1]);
+  // A node of 0.6.0 has indexed this as one word.
+  expect(searches[0]).toContain("invoice’s");
+  expect([await index.create(), await totals()]).toEqual([true, [1, 1]]);
+});
+
 test("an index of 0.6.0 stays for that release's programs if the fields change", async () => {
   await db.command(...OLD_CREATE);
   expect([await db.index("i", WIDER).create(), await names()]).toEqual([true, ["i", "i@1"]]);

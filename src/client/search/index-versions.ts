@@ -18,9 +18,15 @@ const OPTIONS = ["PLAINTEXT", "SKIPINVALID"];
 const MISSING = /(no such index|unknown index name)$/i;
 const SUFFIX = /^@(\d+)-[\da-f]+$/;
 
-/** An index on the server, and how its definition relates to the wanted one. */
-interface Version {
+/** The index that answers a query. */
+export interface Target {
   readonly name: string;
+  /** Whether it is known to lack `OPTIONS`. */
+  readonly isOld: boolean;
+}
+
+/** An index on the server, and how its definition relates to the wanted one. */
+interface Version extends Target {
   /** It is 0 for the main index, which has the plain name. Later versions have higher numbers. */
   readonly number: number;
   /** Whether it can answer queries for the wanted definition, possibly without `OPTIONS`. */
@@ -37,7 +43,7 @@ export class IndexVersions {
   readonly #link: DatabaseLink;
   readonly #name: string;
   readonly #wanted: Definition;
-  #target: Promise<string> | null = null;
+  #target: Promise<Target> | null = null;
   #targetEndMs = 0;
 
   constructor(link: DatabaseLink, name: string, wanted: Definition) {
@@ -46,19 +52,19 @@ export class IndexVersions {
     this.#wanted = wanted;
   }
 
-  /** Runs a query with the name of the version that answers it. */
-  async query<Result>(run: (name: string) => Promise<Result>): Promise<Result> {
-    const name = await this.#find();
+  /** Runs a query on the version that answers it. */
+  async query<Result>(run: (target: Target) => Promise<Result>): Promise<Result> {
+    const target = await this.#find();
     try {
-      return await run(name);
+      return await run(target);
     } catch (error) {
       if (codeOf(error) !== "ERR") throw error;
       // Another instance may have replaced that version.
       this.#target = null;
       const found = await this.#find();
-      const next = found === name && MISSING.test(String(error)) ? this.#name : found;
-      if (next === name) throw error;
-      return run(next);
+      if (found.name !== target.name) return run(found);
+      if (target.name === this.#name || !MISSING.test(String(error))) throw error;
+      return run({ name: this.#name, isOld: false });
     }
   }
 
@@ -86,14 +92,14 @@ export class IndexVersions {
     return (await this.#drop(this.#name)) || others.length > 0;
   }
 
-  #find(): Promise<string> {
+  #find(): Promise<Target> {
     const { clock } = this.#link;
     if (this.#target !== null && clock.monotonicMs() < this.#targetEndMs) return this.#target;
     this.#targetEndMs = Infinity;
-    const choose = (all: Version[]): string => {
+    const choose = (all: Version[]): Target => {
       const own = all.find(({ fits, number, isBuilt }) => fits && (number === 0 || isBuilt));
       if (own === undefined) this.#targetEndMs = clock.monotonicMs() + FALLBACK_MS;
-      return own?.name ?? this.#name;
+      return own ?? all.find(({ number }) => number === 0) ?? { name: this.#name, isOld: false };
     };
     return (this.#target = this.#list().then(choose, (error: unknown) => {
       // A user may be allowed to search, but not to list the indexes.
@@ -214,6 +220,7 @@ function versionOf(
   return {
     name,
     number,
+    isOld: !hasOptions,
     serves,
     fits: serves && hasOptions,
     // The library of 0.6.0 does not accept an index with further fields.

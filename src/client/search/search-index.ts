@@ -118,8 +118,11 @@ export class SearchIndex<T, Value = T> {
   ): Promise<SearchResult<Value, Facet, Marked>>;
   async search(query: object = {}): Promise<unknown> {
     const [link, definition] = [this.#link, this.#definition];
-    const plan = planOf(definition, query);
-    return this.#versions.query((name) => new SearchPage(link, name, definition, plan).fetch());
+    // The caller may change the query before the index is known.
+    const [plan, oldPlan] = [planOf(definition, query, false), planOf(definition, query, true)];
+    return this.#versions.query(({ name, isOld }) =>
+      new SearchPage(link, name, definition, isOld ? oldPlan : plan).fetch(),
+    );
   }
 
   /**
@@ -130,7 +133,7 @@ export class SearchIndex<T, Value = T> {
   async failures(options: { readonly limit?: number } = {}): Promise<SearchFailures> {
     checkOptions("index.failures", options, { limit: aCount });
     const count = ["COUNT", options.limit ?? 100];
-    const [total, rows] = (await this.#versions.query((name) =>
+    const [total, rows] = (await this.#versions.query(({ name }) =>
       this.#link.call(["KV.INDEXFAILURES", name, ...count], RetryPolicy.idempotent, true),
     )) as [number, [Buffer, Buffer][]];
     const documents = rows.map(([key, why]) => ({ key: textOrBytes(key), reason: String(why) }));

@@ -125,6 +125,8 @@ const NOTHING = "(-*)";
 const HYBRID_NEIGHBORS = 100;
 /** Documents with the word itself come before those with a completion or misspelling. */
 const INEXACT = "=>{$weight:0.001}";
+/** A word in an index of 0.6.0, where a backslash keeps the next character. */
+const OLD_WORD = /(?:[\w\u0080-\uffff]|\\[^])+/g;
 const QUOTE = /["“”„«»]/;
 /** Digits identify something, and in Chinese or Japanese one character is a different word. */
 const WITHOUT_TYPOS = /[\p{N}\p{sc=Han}\p{sc=Hiragana}\p{sc=Katakana}]/u;
@@ -152,8 +154,12 @@ const QUERY_CHECKS: OptionChecks<GivenQuery> = {
   excerptLength: orInfinity(integerFrom(1)),
 };
 
-/** @throws DbError `BAD_CALL` for an unknown field or option, or a value of the wrong type. */
-export function planOf({ fields }: Definition, query: GivenQuery): QueryPlan {
+/**
+ * @param isOld Whether the index lacks `PLAINTEXT`. Each node then divides the words further, if it
+ *   does so in documents.
+ * @throws DbError `BAD_CALL` for an unknown field or option, or a value of the wrong type.
+ */
+export function planOf({ fields }: Definition, query: GivenQuery, isOld: boolean): QueryPlan {
   checkOptions("index.search", query, QUERY_CHECKS);
   const { text, where = {}, whereNot = {}, near, sortBy, offset = 0, limit = 10 } = query;
   const { hybrid = false, facets = [], highlight = [] } = query;
@@ -165,7 +171,7 @@ export function planOf({ fields }: Definition, query: GivenQuery): QueryPlan {
     if (fields.get(name)?.type !== type) throw mustBe(name, `a ${type} field of the index`);
     return name;
   };
-  const writer = new QueryWriter(fields);
+  const writer = new QueryWriter(fields, isOld);
   const words = writer.text(text ?? "", query);
   const clauses = [
     ...(text === undefined || hybrid ? [] : [words]),
@@ -210,9 +216,11 @@ export function planOf({ fields }: Definition, query: GivenQuery): QueryPlan {
 class QueryWriter {
   readonly params: Word[] = [];
   readonly #fields: Definition["fields"];
+  readonly #isOld: boolean;
 
-  constructor(fields: Definition["fields"]) {
+  constructor(fields: Definition["fields"], isOld: boolean) {
     this.#fields = fields;
+    this.#isOld = isOld;
   }
 
   value(value: Word): string {
@@ -235,8 +243,9 @@ class QueryWriter {
   /** Only words get between quotes, and `splitText` leaves no ASCII punctuation in them. */
   text(text: string, options: GivenQuery, scope = ""): string {
     const pieces = options.phrases ? text.split(QUOTE) : [text];
+    const isOld = this.#isOld && !options.phrases && !options.typos && !options.prefix;
     const terms = pieces.flatMap((piece, at) => {
-      const words = splitText(piece);
+      const words = isOld ? oldWordsOf(piece) : splitText(piece);
       if (at % 2 === 1) return words.length === 0 ? [] : [`"${words.join(" ")}"`];
       const last = words.at(-1);
       const isOpen = options.prefix && at === pieces.length - 1 && piece.endsWith(last ?? "");
@@ -288,6 +297,10 @@ class QueryWriter {
     const { min = -Infinity, max = Infinity } = value as SearchRange;
     return `(${field}:[${numbers(min, max)}])`;
   }
+}
+
+function oldWordsOf(text: string): string[] {
+  return text.match(OLD_WORD)?.map((word) => word.replaceAll(/\\([^])/g, "$1")) ?? [];
 }
 
 function mustBe(name: string, what: string): DbError {

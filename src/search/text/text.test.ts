@@ -153,5 +153,4 @@ test.each(["ff", "c0af", "e08080", "eda080", "f4908080", "e282"])("keeps the byt
 
 test("splitText keeps runs of characters together", () => {
   expect(splitText("It’s C:\\é 打开USB文件、好")).toEqual("It s C é 打开 USB 文件 好".split(" "));
-  expect(splitText("e\\-mail a\\\\b c\\", false)).toEqual(["e-mail", "a\\b", "c"]);
 });

@@ -197,13 +197,13 @@ export function* wordsIn(text: string, syntax: WordSyntax): Generator<QueryWord,
 }
 
 /**
- * Divides an ordinary JavaScript string as an index does, for the parameters of a query. A run of
- * Chinese or Japanese characters stays together, and the server searches it as a phrase.
+ * Divides an ordinary JavaScript string as `PLAINTEXT` does, for the parameters of a query. A run
+ * of Chinese or Japanese characters stays together, and the server searches it as a phrase.
  */
-export function splitText(text: string, isPlainText = true): string[] {
+export function splitText(text: string): string[] {
   const parts: string[] = [];
-  for (const word of wordsIn(latin1(Buffer.from(text)), isPlainText ? "plain" : "escaped")) {
-    parts.push((word.continuesRun ? parts.pop()! : "") + word.text.replaceAll(/\\([^]?)/g, "$1"));
+  for (const word of wordsIn(latin1(Buffer.from(text)), "plain")) {
+    parts.push((word.continuesRun ? parts.pop()! : "") + word.text);
   }
   return parts.map((part) => Buffer.from(part, "latin1").toString());
 }
