@@ -45,4 +45,9 @@ export class QueryMemory {
     this.bytes -= bytes;
     this.budget.usedBytes -= bytes;
   }
+
+  /** Frees all but this much. */
+  freeTo(bytes: number): void {
+    this.free(this.bytes - bytes);
+  }
 }

@@ -144,7 +144,7 @@ export class SearchGateway {
         ? atomicReads.attempt(attempt, { shards, isGone, ask })
         : ask());
       if ("value" in result && result.value !== null) return result.value;
-      memory.free(memory.bytes - bytes);
+      memory.freeTo(bytes);
       // Otherwise, a query that needs most of its time could never be repeated.
       if (attempt === 0 && "error" in result && result.error === null)
         round.query.deadlineMs = this.#nowMs + limits.searchMsMax;

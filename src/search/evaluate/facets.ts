@@ -9,7 +9,7 @@ import { SPELLING, UNLISTED } from "../index/segment.ts";
 import { ascending, merged, type Meter, sorted } from "../index/stepwise.ts";
 import { OccurrenceReader } from "../index/occurrences.ts";
 import type { Facet, ShardHits, ShardQuery } from "../query.ts";
-import { type QueryMemory, VALUE_BYTES } from "../query-memory.ts";
+import { VALUE_BYTES } from "../query-memory.ts";
 import type { SegmentFilter } from "./segment-filter.ts";
 import type { SegmentTerms } from "./segment-terms.ts";
 
@@ -53,7 +53,6 @@ export function* countFacets(
   filters: readonly SegmentFilter[],
   { query, facets }: ShardQuery,
   documents: DocumentSource,
-  memory: QueryMemory,
 ): Steps<ShardHits> {
   const { fields, areWhole } = facets!;
   const lists = fields.map((): Facet[] => []);
@@ -71,13 +70,13 @@ export function* countFacets(
         : yield* (isNumeric ? countNumbers : countTags)(terms, field, rows);
       const ordered = yield* sorted(found, byValue, Infinity, terms.meter);
       lists[at] = yield* sumFacets([lists[at]!, ordered], terms.meter);
-      memory.free(heldBytes[at]);
+      terms.memory.free(heldBytes[at]);
       heldBytes[at] = 0;
       for (const { value } of lists[at]) {
         heldBytes[at] += VALUE_BYTES + (typeof value === "string" ? value.length : 0);
         if (terms.meter.spend(2)) yield;
       }
-      memory.allocate(heldBytes[at]);
+      terms.memory.allocate(heldBytes[at]);
     }
   }
   return { total, hits: [], facets: lists };
@@ -89,9 +88,7 @@ function* countTags(terms: SegmentTerms, field: number, within: RowSet): Steps<F
   const found: Facet[] = [];
   let [count, last] = [0, -1];
   const add = (length: number): void => {
-    for (let at = 0; at < length; last = rows[at++]!) {
-      if (rows[at] !== last && hasRow(within, rows[at]!)) count++;
-    }
+    for (let at = 0; at < length; last = rows[at++]!) if (rows[at] !== last) count++;
   };
   for (const term of segment.termsOf(field)) {
     [count, last] = [0, -1];

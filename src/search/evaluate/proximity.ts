@@ -4,12 +4,15 @@ import { addRow, type RowSet } from "../index/row-sets.ts";
 import { ascending, merged, type Meter } from "../index/stepwise.ts";
 import { OccurrenceReader } from "../index/occurrences.ts";
 import type { QueryNode } from "../query.ts";
+import { VALUE_BYTES } from "../query-memory.ts";
 import type { SegmentTerms } from "./segment-terms.ts";
 
 // A spot is a row, a field and a position in one number. No slop bridges two fields.
 const SLOP_MAX = 2 ** 25;
 const FIELD_SPAN = 2 ** 27;
 const ROW_SPAN = 2 ** 35;
+/** It includes the spare room of a list, and a copy. */
+const SPOT_BYTES = 16;
 
 type Spots = readonly number[];
 type WordNode = Extract<QueryNode, { kind: "word" | "fuzzy" }>;
@@ -25,17 +28,22 @@ export function* nearRows(
   if (words.length < 2) return within;
   const found = new Uint32Array(within.length);
   const widthMax = Math.min(slop, SLOP_MAX) + words.length - 1;
+  const { memory } = terms;
+  const heldBytes = memory.bytes;
   if (isOrdered) {
     // Each chain of words takes the earliest next word, so only two lists are needed at a time.
     const starts = yield* spotsOf(terms, words[0]!, within);
     const ends = starts.slice();
     for (const nodes of words.slice(1)) {
-      yield* advance(ends, yield* spotsOf(terms, nodes, within), terms.meter);
+      const spots = yield* spotsOf(terms, nodes, within);
+      yield* advance(ends, spots, terms.meter);
+      memory.free(spots.length * SPOT_BYTES);
     }
     for (let at = 0; at < ends.length; at++) {
       if (ends[at]! - starts[at]! <= widthMax) addRow(found, Math.floor(starts[at]! / ROW_SPAN));
       if (terms.meter.spend(1)) yield;
     }
+    memory.freeTo(heldBytes);
     return found;
   }
   const lists: Spots[] = [];
@@ -45,7 +53,10 @@ export function* nearRows(
     let first = 0;
     let last = 0;
     for (let at = 0; at < lists.length; at++) {
-      if (next[at] === lists[at]!.length) return found;
+      if (next[at] === lists[at]!.length) {
+        memory.freeTo(heldBytes);
+        return found;
+      }
       const spot = lists[at]![next[at]!]!;
       if (spot < lists[first]![next[first]!]!) first = at;
       last = Math.max(last, spot);
@@ -74,9 +85,12 @@ function wordsOf(node: QueryNode): WordNode[] {
   return node.kind === "or" && words.some((nodes) => nodes.length === 0) ? [] : words.flat();
 }
 
+/** The caller must free the memory of the spots. */
 function* spotsOf(terms: SegmentTerms, nodes: readonly WordNode[], within: RowSet): Steps<Spots> {
   const { rows, places } = OccurrenceReader;
   const { fieldBits } = terms.view.segment;
+  const { memory } = terms;
+  const heldBytes = memory.bytes;
   const lists: Spots[] = [];
   for (const node of nodes) {
     for (const { terms: members, fields } of yield* terms.groupsOf(node)) {
@@ -85,6 +99,7 @@ function* spotsOf(terms: SegmentTerms, nodes: readonly WordNode[], within: RowSe
         yield* terms.scan(
           term,
           (count) => {
+            memory.allocate(count * SPOT_BYTES);
             for (let at = 0; at < count; at++) {
               const field = places[at]! & ((1 << fieldBits) - 1);
               if (fields?.[field] === 0) continue;
@@ -93,9 +108,13 @@ function* spotsOf(terms: SegmentTerms, nodes: readonly WordNode[], within: RowSe
           },
           within,
         );
-        if (spots.length > 0) lists.push(spots);
+        if (spots.length === 0) continue;
+        memory.allocate(VALUE_BYTES);
+        lists.push(spots);
       }
     }
   }
-  return yield* merged(lists, ascending, Infinity, terms.meter);
+  const all = yield* merged(lists, ascending, Infinity, terms.meter);
+  memory.freeTo(heldBytes + all.length * SPOT_BYTES);
+  return all;
 }

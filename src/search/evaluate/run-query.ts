@@ -43,8 +43,8 @@ export function needsTermCounts({ query: { filter }, scorer }: ShardQuery): bool
 
 /** Counts the terms of a query in one shard. */
 export function countTerms(snapshot: IndexSnapshot, query: Query): Steps<TermCounts> {
-  const meter = new Meter();
-  const segments = snapshot.views.map((view) => new SegmentTerms(view, meter));
+  const [meter, memory] = [new Meter(), new QueryMemory()];
+  const segments = snapshot.views.map((view) => new SegmentTerms(view, meter, memory));
   return countInSegments(snapshot, segments, query.filter);
 }
 
@@ -75,14 +75,13 @@ export function* runQuery(
   const { after, count, skip } = window;
   const { filter, nearest } = shardQuery.query;
   const meter = new Meter();
-  const segments = snapshot.views.map((view) => new SegmentTerms(view, meter));
+  const segments = snapshot.views.map((view) => new SegmentTerms(view, meter, memory));
   const allCounts =
     counts ??
     (needsTermCounts(shardQuery) ? yield* countInSegments(snapshot, segments, filter) : NO_COUNTS);
   const run = new QueryRun(snapshot, { ...shardQuery, count }, allCounts, documents, meter, memory);
   const filters = segments.map((terms) => new SegmentFilter(terms, documents));
-  if (shardQuery.facets !== undefined)
-    return yield* countFacets(filters, shardQuery, documents, memory);
+  if (shardQuery.facets !== undefined) return yield* countFacets(filters, shardQuery, documents);
   let candidates =
     nearest === null
       ? yield* run.findFirst(filters, window)
@@ -306,6 +305,6 @@ class QueryRun {
       keptBytes += bytesOf(candidate);
       if (this.#meter.spend(2)) yield;
     }
-    this.#memory.free(this.#memory.bytes - keptBytes);
+    this.#memory.freeTo(keptBytes);
   }
 }

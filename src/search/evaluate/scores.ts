@@ -142,14 +142,18 @@ export class SegmentScores {
       for (const choice of choices) yield* add(choice, sums);
       return;
     }
+    const { memory, meter } = this.#filter.terms;
+    // Each level of a nested query holds two arrays.
+    memory.allocate(2 * sums.byteLength);
     const best = new Float64Array(sums.length);
     const own = new Float64Array(sums.length);
     for (const choice of choices) {
       yield* add(choice, own.fill(0));
       for (let at = 0; at < own.length; at++) best[at] = Math.max(best[at]!, own[at]!);
-      if (this.#filter.terms.meter.spend(own.length)) yield;
+      if (meter.spend(own.length)) yield;
     }
     for (let at = 0; at < best.length; at++) sums[at]! += best[at]!;
+    memory.free(2 * sums.byteLength);
   }
 
   *#addGroup(group: TermGroup, within: RowSet, weight: number, sums: Float64Array): Steps<void> {

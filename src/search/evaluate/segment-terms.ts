@@ -1,6 +1,7 @@
 // Finds the terms of one segment that the words, tags and patterns of a query stand for.
 import { Buffer } from "node:buffer";
 import { equalBytes } from "../../base/bytes.ts";
+import { limits } from "../../base/limits/limits.ts";
 import type { Field } from "../definition.ts";
 import type { Steps } from "../documents.ts";
 import type { SegmentView } from "../index/live-rows.ts";
@@ -10,6 +11,7 @@ import { STEM, WORD } from "../index/segment.ts";
 import { type Meter, sorted } from "../index/stepwise.ts";
 import { NO_TERM, type TermTable } from "../index/term-table.ts";
 import type { Match, QueryNode, TextFields } from "../query.ts";
+import type { QueryMemory } from "../query-memory.ts";
 import { isNear, matchesWildcard } from "../text/patterns.ts";
 import { stemOf } from "../text/stems.ts";
 import { Substring } from "../text/substring.ts";
@@ -40,13 +42,15 @@ const knownCounts = new WeakMap<SegmentView, Map<string, number>>();
 export class SegmentTerms {
   readonly view: SegmentView;
   readonly meter: Meter;
+  readonly memory: QueryMemory;
   readonly #table: TermTable;
   readonly #groups = new Map<TermNode, readonly TermGroup[]>();
   #cachedTerms = 0;
 
-  constructor(view: SegmentView, meter: Meter) {
+  constructor(view: SegmentView, meter: Meter, memory: QueryMemory) {
     this.view = view;
     this.meter = meter;
+    this.memory = memory;
     this.#table = view.segment.terms;
   }
 
@@ -59,9 +63,11 @@ export class SegmentTerms {
     let groups = this.#groups.get(node);
     if (groups === undefined) {
       groups = node.kind === "tags" ? yield* this.#tagGroups(node) : yield* this.#wordGroups(node);
-      // Many patterns must not take more memory than the terms themselves.
-      for (const { terms } of groups) this.#cachedTerms += terms.length;
-      if (this.#cachedTerms <= 2 * this.#table.count) this.#groups.set(node, groups);
+      // A query keeps the groups of all segments, so a pattern with many terms is expanded again.
+      const cached = groups.reduce((sum, { terms }) => sum + terms.length, this.#cachedTerms);
+      if (cached > limits.searchSegmentRowsMax) return groups;
+      this.#cachedTerms = cached;
+      this.#groups.set(node, groups);
     }
     return groups;
   }
