@@ -171,6 +171,14 @@ test("only the documents with a spelling that the index does not keep are read",
   expect([groups.length, groups[0]]).toEqual([4_100, { t: "T0", n: 2 }]);
 });
 
+test("objects in a tag field are grouped by their own text", () => {
+  const copies = [1, 2].map((n) => [n, { t: {} }] as const);
+  // The copy from which a document is indexed has no members of objects.
+  const site = new Site("ON JSON SKIPINVALID SCHEMA $.t AS t TAG", copies);
+  const stored = new Map([1, 2].map((n) => [`k${n}`, { t: { n } }]));
+  expect(site.aggregate("*", "GROUPBY 1 @t", stored)).toEqual([{ t: '{"n":1}' }, { t: '{"n":2}' }]);
+});
+
 test("a row is replaced if only the form of its tag changes", () => {
   const text = "word ".repeat(100);
   const writes = ["a", ["a"]].map((t) => [1, { t, text }] as const);

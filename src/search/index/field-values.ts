@@ -105,7 +105,9 @@ function* readField(
     return;
   }
   const stored = field.isIndexed || field.isSortable ? storedValues(field, document) : [];
-  if (field.type === "TAG") into.stored = stored[0];
+  // The copy of a document lacks the members of objects.
+  const isObject = document.on === "JSON" && stored[0]?.[0] === OPEN_BRACE;
+  if (field.type === "TAG") into.stored = isObject ? null : stored[0];
   for (const whole of stored) into.bytes += whole.length;
   if (into.bytes > limits.searchDocumentBytesMax) return;
   let count = 0;
