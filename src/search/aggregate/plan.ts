@@ -143,6 +143,16 @@ class Properties {
   }
 }
 
+/** Returns the field of the schema from which a property is loaded, or -1. */
+function storedFieldOf(
+  definition: IndexDefinition,
+  used: ReadonlyMap<string, string>,
+  name: string,
+): number {
+  const attribute = used.get(name) ?? KEY;
+  return attribute === KEY ? -1 : fieldNamed(definition, attribute);
+}
+
 /** Returns the order of a first `SORTBY` if the shards would sort in exactly the same way. */
 function shardOrderOf(
   definition: IndexDefinition,
@@ -151,7 +161,7 @@ function shardOrderOf(
 ): Order | null {
   if (first?.kind !== "sort" || first.keys.length > 1 || definition.on !== "HASH") return null;
   const { name, isDescending } = first.keys[0]!;
-  const field = used.has(name) ? fieldNamed(definition, used.get(name)!) : -1;
+  const field = storedFieldOf(definition, used, name);
   const isNumeric = definition.fields[field]?.type === "NUMERIC";
   return isNumeric && definition.fields[field]!.isIndexed
     ? { by: "field", field, isDescending }
@@ -171,8 +181,8 @@ function planFacets(
   used: ReadonlyMap<string, string>,
 ): Pick<ShardQuery, "facets"> {
   const [first] = stages;
-  if (!onlyCounts(first) || first.by.length !== 1 || !used.has(first.by[0]!)) return {};
-  const at = fieldNamed(definition, used.get(first.by[0]!)!);
+  if (!onlyCounts(first) || first.by.length !== 1) return {};
+  const at = storedFieldOf(definition, used, first.by[0]!);
   if (definition.fields[at]?.type !== "TAG" || !definition.fields[at].isIndexed) return {};
   const sum = parseReducer("SUM", [WEIGHT]);
   stages[0] = {

@@ -179,6 +179,11 @@ test("objects in a tag field are grouped by their own text", () => {
   expect(site.aggregate("*", "GROUPBY 1 @t", stored)).toEqual([{ t: '{"n":1}' }, { t: '{"n":2}' }]);
 });
 
+test("@__key is the key, even if a tag field has that name", () => {
+  const site = new Site("SCHEMA __key TAG", [[1, { __key: "a" }]]);
+  expect(site.aggregate("*", "GROUPBY 1 @__key")).toEqual([{ __key: "k1" }]);
+});
+
 test("a row is replaced if only the form of its tag changes", () => {
   const text = "word ".repeat(100);
   const writes = ["a", ["a"]].map((t) => [1, { t, text }] as const);
