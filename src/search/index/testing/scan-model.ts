@@ -201,10 +201,10 @@ export class ScanModel {
     const exactly = (text: string): Term => [(other) => other === text, false];
     if (node.kind === "fuzzy" || node.match !== "exact") {
       const all = [...new Set(this.rows.flatMap(({ words }) => words.map(({ text }) => text)))];
-      const matches = all.filter((text) =>
-        "edits" in node ? editDistance(text, word) <= node.edits : fits(text, word, node.match),
-      );
-      return [[(text) => matches.includes(text), false]];
+      const isMatch = (text: string): boolean =>
+        "edits" in node ? editDistance(text, word) <= node.edits : fits(text, word, node.match);
+      const matches = new Set(all.filter(isMatch));
+      return [[(text) => matches.has(text), false]];
     }
     if (!node.isStemmed) return [exactly(word)];
     const root = stemOf(word);
