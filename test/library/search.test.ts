@@ -297,6 +297,20 @@ describe.each([
       expect(narrow.hits[0].excerpts.body.map(({ text }) => text).join("")).toBe(body);
     });
 
+    test("a phrase is found at every keystroke, and only with its words in a row", async () => {
+      const body = "reset my password 打开文件 now";
+      const index = await indexOf([{ body }, { body: "reset my mail, not my password" }]);
+      const options = { prefix: true, phrases: true, highlight: ["body"] };
+      for (let length = 1; length <= body.length; length++) {
+        const text = `"${body.slice(0, length)}`;
+        const keys = (await index.search({ text, ...options })).hits.map(({ key }) => key);
+        expect([text, keys.sort().join("")]).toEqual([text, length < 10 ? "01" : "0"]);
+      }
+      const [{ excerpts }] = (await index.search({ text: '"reset my m', ...options })).hits;
+      expect(excerpts.body.at(-1)).toEqual({ text: ", not my password", isMatch: false });
+      expect((await index.search({ text: '"reset my pass"', ...options })).total).toBe(0);
+    });
+
     test("hostile strings are data with every option", async () => {
       const strings = hostileStrings(shards + 200, 60);
       const index = await indexOf(strings.map((body) => ({ body })));

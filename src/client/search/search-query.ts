@@ -127,6 +127,7 @@ const HYBRID_NEIGHBORS = 100;
 const INEXACT = "=>{$weight:0.001}";
 /** A word in an index of 0.6.0, where a backslash keeps the next character. */
 const OLD_WORD = /(?:[\w\u0080-\uffff]|\\[^])+/g;
+const IN_A_ROW = "=>{$slop:0;$inorder:true}";
 const QUOTE = /["“”„«»]/;
 /** Digits identify something, and in Chinese or Japanese one character is a different word. */
 const WITHOUT_TYPOS = /[\p{N}\p{sc=Han}\p{sc=Hiragana}\p{sc=Katakana}]/u;
@@ -246,13 +247,20 @@ class QueryWriter {
     const isOld = this.#isOld && !options.phrases && !options.typos && !options.prefix;
     const terms = pieces.flatMap((piece, at) => {
       const words = isOld ? oldWordsOf(piece) : splitText(piece);
-      if (at % 2 === 1) return words.length === 0 ? [] : [`"${words.join(" ")}"`];
       const last = words.at(-1);
       const isOpen = options.prefix && at === pieces.length - 1 && piece.endsWith(last ?? "");
+      if (at % 2 === 1) return words.length === 0 ? [] : [this.#phrase(words, isOpen)];
       const termOf = (word: string) => this.#word(word, isOpen && word === last, options.typos);
       return Array.from(new Set(words), termOf);
     });
     return terms.length === 0 ? NOTHING : `(${scope}(${terms.join(options.anyWord ? "|" : " ")}))`;
+  }
+
+  #phrase(words: readonly string[], isPrefix = false): string {
+    const exact = `"${words.join(" ")}"`;
+    if (!isPrefix) return exact;
+    const start = words.length === 1 ? "" : this.#phrase(words.slice(0, -1));
+    return `(${exact}|((${start} ${this.value(words.at(-1)!)}*)${IN_A_ROW})${INEXACT})`;
   }
 
   #word(word: string, isPrefix = false, hasTypos = false): string {

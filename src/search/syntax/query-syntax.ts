@@ -179,7 +179,7 @@ class QueryParser {
     // Each word of a divided term has a position. Only an exact phrase can absorb another one.
     const isExact = slop === 0 && isOrdered;
     const partsOf = (node: QueryNode): QueryNode[] =>
-      node.kind === "and" && this.#divided.has(node) && (isExact || !this.#phrases.has(node))
+      node.kind === "and" && (this.#phrases.has(node) ? isExact : this.#divided.has(node))
         ? node.children.flatMap(partsOf)
         : [node];
     return { kind: "and", children: children.flatMap(partsOf), proximity };
