@@ -227,6 +227,7 @@ describe.each([
         [{ text: "recieve", typos: true }, "3"],
         [{ text: "receive", typos: true }, "35"],
         [{ text: "totl invoce", typos: true, sortBy: "title" }, "34"],
+        [{ text: "tolo", typos: true }, "0"],
         [{ text: "tho", typos: true }, ""],
         [{ text: "1235", typos: true }, ""],
         [{ text: "ubersezunk", typos: true }, "6"],

@@ -272,7 +272,7 @@ class QueryWriter {
       // The server counts two swapped letters as two edits.
       const swapped = (letter: string, at: number) =>
         letters.toSpliced(at, 2, letter, letters[at]!);
-      const swaps = letters.slice(1).map((letter, at) => `"${swapped(letter, at).join("")}"`);
+      const swaps = letters.slice(1).map((letter, at) => this.value(swapped(letter, at).join("")));
       others.push(`%${exact}%`, ...swaps);
     }
     return others.length === 0 ? exact : `(${exact}|(${others.join("|")})${INEXACT})`;
