@@ -312,6 +312,26 @@ describe.each([
       expect((await index.search({ text: '"reset my pass"', ...options })).total).toBe(0);
     });
 
+    test.each([
+      ["english", "the printer of Ann", "Ann’s printer"],
+      ["french", "une imprimante à jet", "L’imprimante jusqu'à"],
+      ["italian", "un errore", "dell'errore"],
+      ["catalan", "un error", "l'error"],
+    ])("in %s, what an apostrophe attaches is required only in a phrase", async (...given) => {
+      const [language, body, text] = given;
+      const index = db.index("texts", {
+        on: "hash",
+        prefix: "",
+        language,
+        fields: { body: "text" },
+      });
+      await index.create();
+      await db.hash("0").set({ body });
+      await db.hash("1").set({ body: text });
+      expect((await index.search({ text })).total).toBe(2);
+      expect((await index.search({ text: `"${text}"`, phrases: true })).total).toBe(1);
+    });
+
     test("hostile strings are data with every option", async () => {
       const strings = hostileStrings(shards + 200, 60);
       const index = await indexOf(strings.map((body) => ({ body })));

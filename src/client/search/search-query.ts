@@ -131,6 +131,13 @@ const IN_A_ROW = "=>{$slop:0;$inorder:true}";
 const QUOTE = /["“”„«»]/;
 /** Digits identify something, and in Chinese or Japanese one character is a different word. */
 const WITHOUT_TYPOS = /[\p{N}\p{sc=Han}\p{sc=Hiragana}\p{sc=Katakana}]/u;
+/** What an apostrophe attaches to a word. It is not required, so `l'écran` finds `un écran`. */
+const CLITICS: ReadonlyMap<string, RegExp> = new Map([
+  ["catalan", /(?<![\p{L}\p{M}\p{N}])[dlmnst]['’ʼ](?=\p{L})/giu],
+  ["english", /(?<=[\p{L}\p{M}\p{N}])['’ʼ]s(?![\p{L}\p{M}\p{N}_])/giu],
+  ["french", /(?<![\p{L}\p{M}\p{N}])(?:[cdjlmnst]|(?:jus|lors|puis)?qu)['’ʼ](?=\p{L})/giu],
+  ["italian", /(?<![\p{L}\p{M}\p{N}])(?:[cdlmstv]|un|(?:a|da|de|ne|su)ll)['’ʼ](?=\p{L})/giu],
+]);
 /** What the index removes from a tag. The lookbehind keeps the time linear. */
 const OUTER_SPACE = /^[\t-\r ]+|(?<![\t-\r ])[\t-\r ]+$/g;
 
@@ -160,7 +167,8 @@ const QUERY_CHECKS: OptionChecks<GivenQuery> = {
  *   does so in documents.
  * @throws DbError `BAD_CALL` for an unknown field or option, or a value of the wrong type.
  */
-export function planOf({ fields }: Definition, query: GivenQuery, isOld: boolean): QueryPlan {
+export function planOf(definition: Definition, query: GivenQuery, isOld: boolean): QueryPlan {
+  const { fields } = definition;
   checkOptions("index.search", query, QUERY_CHECKS);
   const { text, where = {}, whereNot = {}, near, sortBy, offset = 0, limit = 10 } = query;
   const { hybrid = false, facets = [], highlight = [] } = query;
@@ -172,7 +180,7 @@ export function planOf({ fields }: Definition, query: GivenQuery, isOld: boolean
     if (fields.get(name)?.type !== type) throw mustBe(name, `a ${type} field of the index`);
     return name;
   };
-  const writer = new QueryWriter(fields, isOld);
+  const writer = new QueryWriter(definition, isOld);
   const words = writer.text(text ?? "", query);
   const clauses = [
     ...(text === undefined || hybrid ? [] : [words]),
@@ -218,10 +226,12 @@ class QueryWriter {
   readonly params: Word[] = [];
   readonly #fields: Definition["fields"];
   readonly #isOld: boolean;
+  readonly #clitics: RegExp | undefined;
 
-  constructor(fields: Definition["fields"], isOld: boolean) {
+  constructor({ fields, language }: Definition, isOld: boolean) {
     this.#fields = fields;
     this.#isOld = isOld;
+    this.#clitics = isOld ? undefined : CLITICS.get(language);
   }
 
   value(value: Word): string {
@@ -246,7 +256,8 @@ class QueryWriter {
     const pieces = options.phrases ? text.split(QUOTE) : [text];
     const isOld = this.#isOld && !options.phrases && !options.typos && !options.prefix;
     const terms = pieces.flatMap((piece, at) => {
-      const words = isOld ? oldWordsOf(piece) : splitText(piece);
+      const bare = at % 2 === 0 && this.#clitics ? piece.replaceAll(this.#clitics, " ") : piece;
+      const words = isOld ? oldWordsOf(piece) : splitText(bare);
       const last = words.at(-1);
       const isOpen = options.prefix && at === pieces.length - 1 && piece.endsWith(last ?? "");
       if (at % 2 === 1) return words.length === 0 ? [] : [this.#phrase(words, isOpen)];
