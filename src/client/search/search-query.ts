@@ -197,8 +197,8 @@ export function planOf(definition: Definition, query: GivenQuery, isOld: boolean
     // The approximate neighbors for different counts have different orders, so pages would overlap.
     const isApproximate = fields.get(near.field)?.attribute.includes("HNSW") === true;
     if (isApproximate && offset > 0 && !hybrid && near.count === undefined) {
-      const text = "paging through approximate neighbors needs the same near.count for all pages";
-      throw new DbError("BAD_CALL", text);
+      const rule = "paging through approximate neighbors needs the same near.count for all pages";
+      throw new DbError("BAD_CALL", rule);
     }
     const [field, vector] = [writer.field(near.field), writer.value(vectorBytes(near.vector))];
     nearest = `=>[KNN ${writer.number("count", neighbors)} ${field} ${vector} AS ${DISTANCE}]`;
