@@ -439,7 +439,8 @@ describe("worker failures", () => {
     const queue = owner.queue<number>("closed", options);
     await queue.add(1);
     const hang = (job: Job<number>): Promise<void> => new Promise(() => void begun.push(job));
-    const worker = db.queue<number>("closed", options).work(hang);
+    // The next worker's `claimMs` ends this claim. A short one here could expire before the start.
+    const worker = db.queue<number>("closed", { ...options, claimMs: 60_000 }).work(hang);
     await expect.poll(() => begun, POLL_OPTIONS).toHaveLength(1);
     await db.close();
     await worker.ended;
