@@ -3,9 +3,8 @@
 import { Buffer } from "node:buffer";
 import { COMPOSITES, KINDS, LOWER_CASE, MARK_RANKS, VARIANTS } from "./generated/unicode-tables.ts";
 
-// The kinds of characters.
+// The kinds of characters. Kind 1, which has no name here, separates words.
 export const LETTER = 0;
-export const SEPARATOR = 1;
 /** A character of a script without spaces, such as Chinese. It is a word by itself. */
 export const UNSPACED = 2;
 /** This kind and the next belong to the character before them. */
