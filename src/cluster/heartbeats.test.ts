@@ -25,6 +25,7 @@ const FULL: HeartbeatData = {
   sentinelPort: 0,
   defersSyncs: false,
   isIndexing: false,
+  abandonedIndexes: 0,
 };
 
 class Owner implements HeartbeatEvents {
@@ -33,6 +34,7 @@ class Owner implements HeartbeatEvents {
   isOnDisk = false;
   defersSyncs = false;
   isIndexing = false;
+  abandonedIndexes = 0;
   statelessShards = (): number[] => [];
   fullShards = (): number[] => [];
   nowMs = 1_000_000;

@@ -60,6 +60,8 @@ export interface HeartbeatData {
   readonly defersSyncs: boolean;
   /** Whether the sender is building a search index. */
   readonly isIndexing: boolean;
+  /** The number of search indexes that a replica of the sender has given up. */
+  readonly abandonedIndexes: number;
 }
 
 /** What {@link Heartbeats} asks the node to do. */
@@ -184,9 +186,14 @@ export class Heartbeats {
     return this.#peersOnDisk.get(id) || Infinity;
   }
 
-  /** Returns whether a peer is building a search index, so that it could not answer searches. */
-  isIndexing(id: number): boolean {
-    return this.#latest.get(id)?.isIndexing === true;
+  /**
+   * Returns whether a peer could not answer searches, because it is building an index or has given
+   * up more of them than this node. An index that fits on no node must not prevent all transfers.
+   */
+  lacksIndexes(id: number): boolean {
+    const peer = this.#latest.get(id);
+    if (peer === undefined) return false;
+    return peer.isIndexing || peer.abandonedIndexes > this.#localStatus.abandonedIndexes;
   }
 
   /** Records a heartbeat from a peer. */
@@ -234,6 +241,7 @@ export class Heartbeats {
       capacity: data.capacity,
       sentinelPort: data.sentinelPort,
       isIndexing: data.isIndexing,
+      abandonedIndexes: data.abandonedIndexes,
     };
     this.#latest.set(from, latest);
     this.hasFullLogs ||= isLogFull;
@@ -510,6 +518,7 @@ export class Heartbeats {
       isOnDisk: this.#localStatus.isOnDisk,
       defersSyncs: this.#localStatus.defersSyncs,
       isIndexing: this.#localStatus.isIndexing,
+      abandonedIndexes: this.#localStatus.abandonedIndexes,
       isBusy: this.#isBusy,
       // A node without peers skips the measurement.
       usage: this.#latest.size === 0 ? undefined : this.usage(),

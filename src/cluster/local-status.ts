@@ -52,6 +52,10 @@ export class LocalStatus {
     return this.#deps.search.building > 0;
   }
 
+  get abandonedIndexes(): number {
+    return this.#deps.search.abandoned;
+  }
+
   isLogFull(): boolean {
     return this.#deps.diskSpace.isLogFull || this.#deps.logSpace.isDeclining;
   }

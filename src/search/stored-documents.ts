@@ -16,6 +16,7 @@ import {
   type Steps,
   type StoredDocument,
 } from "./documents.ts";
+import { TextBytes, writeText } from "./text-bytes.ts";
 
 /** A step over the fields of a hash copies about this many bytes. */
 const STEP_BYTES = 256 * 1024;
@@ -24,14 +25,14 @@ const FIELD_BYTES = 256;
 /** A step over a JSON document does about this much work, as `JsonBudget` counts it. */
 const STEP_WORK = 1_000;
 
-/** Most names of fields fit into this, so that a lookup allocates nothing. */
-const nameBytes = Buffer.alloc(64);
-const nameView = viewOf(nameBytes);
+const nameBytes = new TextBytes();
 
 /** A key of database 0 with a document, at one instant. */
 export interface DocumentRecord {
   readonly keyspace: Keyspace;
   readonly key: Uint8Array;
+  /** A view from the start of the key, if the caller has one. */
+  readonly keyView?: DataView;
   /** Hash fields that expire by this time are hidden. */
   readonly nowMs: number;
   /** Returns the record, with its value. It is called for each access, because records move. */
@@ -53,16 +54,19 @@ export class StoredHash implements HashDocument {
 
   constructor(record: DocumentRecord) {
     this.#record = record;
-    this.#keyView = viewOf(record.key);
+    this.#keyView = record.keyView ?? viewOf(record.key);
   }
 
-  /** A value that is longer than `bytesMax` is cut off there. */
-  get(field: string, bytesMax: number = Infinity): Uint8Array | null {
+  get(field: string): Uint8Array | null {
+    const hash = this.find(field);
+    return hash === null ? null : valueOf(hash);
+  }
+
+  /** Returns the hash at a field. It is valid until the keyspace is used again. */
+  find(field: string): HashValue | null {
     const hash = this.#open(this.#record.keyspace.hashes.get(0), this.#record.find());
-    const name = field.length <= nameBytes.length ? nameBytes : Buffer.alloc(field.length);
-    for (let at = 0; at < field.length; at++) name[at] = field.charCodeAt(at);
-    const view = name === nameBytes ? nameView : viewOf(name);
-    return hash.find(name, view, 0, field.length) ? valueOf(hash, bytesMax) : null;
+    const { bytes, view } = nameBytes.set(field);
+    return hash.find(bytes, view, 0, field.length) ? hash : null;
   }
 
   *entries(): Steps<(readonly [name: string, value: Uint8Array])[]> {
@@ -102,8 +106,8 @@ export class StoredHash implements HashDocument {
   }
 }
 
-function valueOf({ bytes, valueOffset, valueLength }: HashValue, bytesMax = Infinity): Uint8Array {
-  return Buffer.from(bytes.subarray(valueOffset, valueOffset + Math.min(valueLength, bytesMax)));
+function valueOf({ bytes, valueOffset, valueLength }: HashValue): Uint8Array {
+  return Buffer.from(bytes.subarray(valueOffset, valueOffset + valueLength));
 }
 
 /** Limits the work for JSONPaths. */
@@ -167,7 +171,13 @@ class StoredJson implements JsonDocument {
 }
 
 /** Returns the JSON text of a value, of which a long one may be cut off after `bytesMax`. */
-export function textOf(slot: JsonSlot, bytesMax: number = Infinity): Uint8Array {
+export function textOf(
+  slot: JsonSlot,
+  bytesMax: number = Infinity,
+  allocate: (length: number) => Uint8Array = (length) => Buffer.allocUnsafe(length),
+): Uint8Array {
   const elements = slot.document.pieces.shortElementsOf(slot.content);
-  return elements ?? Buffer.from(slot.text().slice(0, bytesMax), "latin1");
+  if (elements !== null) return elements;
+  const text = slot.text().slice(0, bytesMax);
+  return writeText(text, allocate(text.length));
 }

@@ -42,6 +42,7 @@ const MESSAGES: readonly PeerMessage[] = [
     logSpaceBytes: 0,
     smallWriteBytes: 0,
     isDeclining: false,
+    abandonedIndexes: 0,
     isOnDisk: false,
   },
   {

@@ -53,6 +53,7 @@ const HEARTBEAT = {
   heardClockSteps: 0,
   smallWriteBytes: 0,
   isDeclining: false,
+  abandonedIndexes: 0,
 } as const;
 
 describe.each<{ network: string; make: () => Harness }>([

@@ -398,7 +398,7 @@ export class MembershipLeader {
       lagging: new Set(lags.filter(isLagExcessive).map(({ nodeId }) => nodeId)),
       replaced: new Set(inactive.filter((id) => this.#isReplaced(id))),
       sick: new Set(ids.filter((id) => sickness.isUnfit(id))),
-      indexing: new Set(ids.filter((id) => this.#deps.heartbeats.isIndexing(id))),
+      indexing: new Set(ids.filter((id) => this.#deps.heartbeats.lacksIndexes(id))),
       draining: new Set(shards.plan.drained),
       isUnreplicated: (policy.appliedReplicationFactor ?? shards.plan.copies) === 1,
       failureDomainOf: members.failureDomainOf,

@@ -39,7 +39,7 @@ export interface MembershipView {
   readonly draining?: ReadonlySet<number>;
   /** The members that are sick. They get a vote only if the group would otherwise lack one. */
   readonly sick?: ReadonlySet<number>;
-  /** The members that are building a search index. */
+  /** The members that are building a search index, or have given one up. */
   readonly indexing?: ReadonlySet<number>;
   /** Whether the replication factor is 1. A second host then gets no vote. */
   readonly isUnreplicated?: boolean;

@@ -1,7 +1,5 @@
 // Keeps one index equal to one database. It collects what has changed, and reads that again in
 // short steps. See docs/internals/search.md.
-import { Buffer } from "node:buffer";
-import { viewOf } from "../../base/bytes.ts";
 import { injectedBugs } from "../../base/injected-bugs.ts";
 import { limits } from "../../base/limits/limits.ts";
 import { SLOT_COUNT, slotOf } from "../../base/slot.ts";
@@ -12,14 +10,17 @@ import { describeFault } from "../../search/faults.ts";
 import { SearchIndex } from "../../search/index/search-index.ts";
 import { unlessCorrupt } from "../../storage/disk/value-log.ts";
 import { keyStringOf } from "../../storage/expiry/expiry-links.ts";
-import type { Ref, ScanPosition } from "../../storage/keyspace.ts";
-import { type KeyReader, type KeyState, NO_DOCUMENT } from "./key-reader.ts";
+import type { Ref } from "../../storage/keyspace.ts";
+import { type KeyReader, type KeyState, NO_DOCUMENT, slotOfText } from "./key-reader.ts";
+import { KeyScan, type ScanMember } from "./key-scan.ts";
+
+export const ALL_SLOTS: readonly number[] = Array.from({ length: SLOT_COUNT }, (_, slot) => slot);
 
 /**
  * An index and its pending work. Rows are up to date, except those of dirty keys, of stale or
  * unscanned slots, and those whose deadline has passed.
  */
-export class Indexer {
+export class Indexer implements ScanMember {
   readonly definition: IndexDefinition;
   readonly index: SearchIndex;
   /** What the next step has to wait for, or null. The caller clears it. */
@@ -28,14 +29,13 @@ export class Indexer {
   corruptReads = 0;
   /** An exception in a change of the index, which must then be discarded, and its document. */
   fault: { readonly error: string; readonly key: string | null } | null = null;
+  scan: KeyScan | null = null;
+  lag = 0;
   readonly #reader: KeyReader;
   #dirty = new Set<string>();
   /** Flags for the slots whose rows must be removed, or null if there are none. */
   #stale: Uint8Array | null = null;
-  /** Flags for the slots whose keys must be found, or null if there are none. */
-  #unscanned: Uint8Array | null = null;
-  readonly #scanAt: ScanPosition = { slot: 0, hash: 0 };
-  #isBuilt = false;
+  #isBuilt: boolean;
   readonly #unreadableKeys = new Set<string>();
   readonly #unreadableSlots = new Set<number>();
   /** The time of the last query. Only a query makes data expire in the index. */
@@ -50,20 +50,13 @@ export class Indexer {
   /** The key whose copy has paused last. It is reset if that copy is no longer valid. */
   #copiedKey: string | null = null;
 
-  /** @param isReplaying Whether the keys are yet to arrive, so that no build is trivial. */
-  constructor(
-    reader: KeyReader,
-    definition: IndexDefinition,
-    isReplaying: boolean,
-    index?: SearchIndex,
-  ) {
+  /** @param build The scan of all slots, or null if there is nothing to find. */
+  constructor(reader: KeyReader, index: SearchIndex, build: KeyScan | null) {
     this.#reader = reader;
-    this.definition = definition;
-    this.index = index ?? new SearchIndex(definition);
-    if (index !== undefined) return;
-    if (reader.database.keys > 0 || isReplaying)
-      this.#unscanned = new Uint8Array(SLOT_COUNT).fill(1);
-    else this.#isBuilt = true;
+    this.definition = index.definition;
+    this.index = index;
+    this.#isBuilt = build === null;
+    build?.join(this);
   }
 
   /** Whether the first scan has ended. */
@@ -73,7 +66,7 @@ export class Indexer {
 
   /** Whether only compaction is left to do. */
   get isCurrent(): boolean {
-    if (this.#unscanned !== null || this.#stale !== null) return false;
+    if (this.scan !== null || this.#stale !== null) return false;
     if (injectedBugs.searchIgnoresDirtyKeys && this.#isBuilt) return true;
     if (this.#dirty.size > 0 || this.#isChangeNeeded) return false;
     return this.index.dueKeys(this.#nowMs, 1).length === 0;
@@ -82,10 +75,6 @@ export class Indexer {
   get hasWork(): boolean {
     if (this.#round !== null || this.#dirty.size > 0 || !this.#isBuilt) return true;
     return !this.isCurrent || this.index.needsCompaction;
-  }
-
-  get isScanning(): boolean {
-    return this.#unscanned !== null;
   }
 
   get dirtyCount(): number {
@@ -100,21 +89,20 @@ export class Indexer {
   /** The fraction of the shard's slots that have been scanned. It is 1 only after a build. */
   get progress(): number {
     const { ownership } = this.#reader.store;
-    const left = this.#unscanned?.filter((flag, slot) => flag === 1 && ownership.has(slot)).length;
+    const left = this.scan?.slotsLeft;
     if (left === undefined && this.#isBuilt) return 1;
     return Math.min(0.99, 1 - (left ?? 0) / Math.max(1, ownership.count));
   }
 
   // ---- changes
 
-  /** Marks a key as dirty if it has one of the prefixes. Returns whether that adds work. */
+  /** Marks a key with one of the prefixes as dirty. Returns whether that adds work. */
   keyChanged(ref: Ref, isRemoved: boolean): boolean {
-    if (!this.#hasPrefix(ref)) return false;
     const { store } = this.#reader;
     const { arena } = store;
-    if (this.#unscanned !== null) {
+    if (this.scan !== null) {
       const slot = slotOf(arena.views[ref >>> 16]!, arena.keyOffset(ref), arena.keyLength(ref));
-      if (this.#isAheadOfScan(slot)) return false;
+      if (this.scan.isAhead(slot)) return false;
     }
     const key = keyStringOf(store, ref);
     // Eviction must see at once what it has freed, however far indexing is behind.
@@ -124,24 +112,40 @@ export class Indexer {
     if (this.#dirty.size > limits.searchDirtyKeysMax) {
       // So many keys are in nearly all slots, and finding their slots would take long.
       this.#dirty = new Set();
-      this.#markSlots(Array.from({ length: SLOT_COUNT }, (_, slot) => slot));
+      this.#rescan(ALL_SLOTS);
     }
     return true;
   }
 
-  slotsChanged(slots: readonly number[]): void {
-    if (slots.length > 0) this.#markSlots(slots);
+  onFound(ref: Ref): void {
+    this.#dirty.add(keyStringOf(this.#reader.store, ref));
+    this.lag++;
   }
 
-  #markSlots(slots: Iterable<number>): void {
+  onUnreadable(slot: number): void {
+    this.corruptReads++;
+    this.#unreadableSlots.add(slot);
+  }
+
+  /**
+   * Indexes some slots again. All members of its scan must get the same call.
+   *
+   * @param unused The scan to join if it has none.
+   */
+  slotsChanged(slots: readonly number[], unused: KeyScan): void {
     const stale = (this.#stale ??= new Uint8Array(SLOT_COUNT));
-    const unscanned = (this.#unscanned ??= new Uint8Array(SLOT_COUNT));
+    (this.scan ?? unused.join(this)).add(slots);
     this.#copiedKey = null;
     for (const slot of slots) {
-      stale[slot] = unscanned[slot] = 1;
-      if (slot === this.#scanAt.slot) this.#scanAt.hash = 0;
+      stale[slot] = 1;
       this.#unreadableSlots.delete(slot);
     }
+  }
+
+  /** Like `slotsChanged`, for this index only. */
+  #rescan(slots: readonly number[]): void {
+    if (slots.length > 0)
+      this.slotsChanged(slots, this.scan?.fork([this]) ?? new KeyScan(this.#reader));
   }
 
   /** Sets the time for which the index must be current. */
@@ -156,7 +160,7 @@ export class Indexer {
   /** Reads the corrupt data again, because nothing reports its repair. */
   retryUnreadable(): void {
     for (const key of this.#unreadableKeys) this.#dirty.add(key);
-    this.slotsChanged([...this.#unreadableSlots]);
+    this.#rescan([...this.#unreadableSlots]);
   }
 
   /** Moves the rows and pending work of some slots to a split's target. Null after a fault. */
@@ -164,7 +168,7 @@ export class Indexer {
     // A change reads nothing, so it never waits.
     while (this.#change !== null) this.step();
     if (this.fault !== null) return null;
-    const target = new Indexer(reader, this.definition, false, this.index.splitOff(slots));
+    const target = new Indexer(reader, this.index.splitOff(slots), null);
     target.#isBuilt = this.#isBuilt;
     target.#nowMs = this.#nowMs;
     moveKeys(this.#dirty, target.#dirty, slots);
@@ -173,9 +177,9 @@ export class Indexer {
     const pending: number[] = [];
     for (let slot = 0; slot < SLOT_COUNT; slot++) {
       if (slots[slot] === 0) continue;
-      if (this.#unreadableSlots.delete(slot) || this.#unscanned?.[slot] === 1) pending.push(slot);
+      if (this.#unreadableSlots.delete(slot) || this.scan?.includes(slot)) pending.push(slot);
     }
-    target.slotsChanged(pending);
+    target.#rescan(pending);
     if (pending.length === 0 && target.#dirty.size === 0) target.#isBuilt = true;
     return target;
   }
@@ -212,13 +216,17 @@ export class Indexer {
   *#runRound(): Steps<void> {
     const count = limits.searchRoundKeys;
     if (this.#stale !== null) yield* this.#removeStale(this.#stale);
-    if (this.#unscanned !== null) yield* this.#scan(count);
+    if (this.scan !== null && this.lag <= count) {
+      yield* this.scan.advance(count);
+      yield;
+    }
+    this.lag = Math.max(0, this.lag - 2 * count);
     if (this.#dirty.size < count)
       for (const key of this.index.dueKeys(this.#nowMs, count)) this.#dirty.add(key);
     const keys: string[] = [];
     for (const key of this.#dirty) if (keys.push(key) === 2 * count) break;
     yield* this.#indexKeys(keys);
-    if (this.#unscanned === null && this.#dirty.size <= count) this.#isBuilt = true;
+    if (this.scan === null && this.#dirty.size <= count) this.#isBuilt = true;
     if (this.index.needsCompaction) yield* this.#indexKeys(this.index.keysToCompact(count));
   }
 
@@ -228,68 +236,45 @@ export class Indexer {
     yield;
     for (const keys of [this.#unreadableKeys, this.#expired]) {
       for (const key of keys) {
-        if (slots[slotOfKey(key)] === 1) keys.delete(key);
+        if (slots[slotOfText(key)] === 1) keys.delete(key);
         yield;
       }
     }
   }
 
-  /** Marks the documents among the next keys of the unscanned slots as dirty. */
-  *#scan(count: number): Steps<void> {
-    const [at, unscanned, reader] = [this.#scanAt, this.#unscanned!, this.#reader];
-    if (unscanned[at.slot] !== 1) [at.slot, at.hash] = [unscanned.indexOf(1), 0];
-    yield* reader.loadSpan(at, count);
-    // The rows that this scan leads to must not be removed after it.
-    if (this.#stale !== null) return;
-    const [from, end] = [at.slot, unscanned.indexOf(0, at.slot)];
-    const visit = (ref: Ref): void => {
-      if (this.#hasPrefix(ref)) this.#dirty.add(keyStringOf(reader.store, ref));
-    };
-    if (
-      unlessCorrupt(() => reader.scan(at, end === -1 ? SLOT_COUNT : end, count, visit)) === null
-    ) {
-      this.corruptReads++;
-      this.#unreadableSlots.add(at.slot++);
-      at.hash = 0;
-    }
-    unscanned.fill(0, from, at.slot);
-    if (unscanned[at.slot] !== 1 && !unscanned.includes(1)) this.#unscanned = null;
-    yield;
-  }
-
-  *#indexKeys(keys: string[]): Steps<void> {
-    const cold = new Set<string>();
-    while (keys.length > 0) {
-      const loaded = yield* this.#reader.load(keys, this.definition.on, cold);
-      for (const key of keys.splice(0, loaded)) {
-        yield* this.#indexKey(key, cold.has(key));
-        yield;
+  /** Reads keys, and replaces their rows. A key that changes meanwhile stays dirty. */
+  *#indexKeys(keys: readonly string[]): Steps<void> {
+    const [reader, cold] = [this.#reader, new Set<string>()];
+    for (let at = 0, loaded = 0; at < keys.length; at++) {
+      if (at === loaded) loaded += yield* reader.load(keys.slice(at), this.definition.on, cold);
+      const key = keys[at]!;
+      const slot = slotOfText(key);
+      let copy = new DocumentCopy(this.definition);
+      // A new row could be removed with the stale ones after the scan has passed its key.
+      for (let waits = 0, nowMs = this.#nowMs; this.#stale === null;) {
+        // A key ahead of the scan must have no row, because its changes are not recorded.
+        const isSkipped = this.scan?.isAhead(slot) === true || !reader.store.ownership.has(slot);
+        const read = reader.read.bind(reader, key, copy, nowMs, cold.has(key), waits);
+        const state = isSkipped ? NO_DOCUMENT : unlessCorrupt(read);
+        if (state instanceof Promise) {
+          yield state;
+          [copy, nowMs, waits] = [new DocumentCopy(this.definition), this.#nowMs, waits + 1];
+        } else if (state === null || state.document !== undefined) {
+          this.#replaceRow(key, slot, state);
+          if (this.#change === null) copy.release();
+          break;
+        } else {
+          this.#copiedKey = key;
+          yield;
+          if (this.#copiedKey === null) break;
+        }
       }
-    }
-  }
-
-  /** Reads a key, and begins to replace its row. A key that changes meanwhile stays dirty. */
-  *#indexKey(key: string, wasCold: boolean): Steps<void> {
-    const bytes = Buffer.from(key, "latin1");
-    const slot = slotOf(viewOf(bytes), 0, bytes.length);
-    let [copy, nowMs, waits] = [new DocumentCopy(this.definition), this.#nowMs, 0];
-    const read = (): KeyState | Promise<void> =>
-      this.#reader.read(bytes, copy, nowMs, wasCold, waits);
-    let state: KeyState | Promise<void> | null;
-    for (;;) {
-      // A key ahead of the scan must have no row, because its changes are not recorded.
-      const isSkipped = this.#isAheadOfScan(slot) || !this.#reader.store.ownership.has(slot);
-      state = isSkipped ? NO_DOCUMENT : unlessCorrupt(read);
-      if (state instanceof Promise) {
-        yield state;
-        [copy, nowMs, waits] = [new DocumentCopy(this.definition), this.#nowMs, waits + 1];
-        continue;
-      }
-      if (state === null || state.document !== undefined) break;
-      this.#copiedKey = key;
       yield;
-      if (this.#copiedKey === null) return;
     }
+  }
+
+  /** @param state Null if the key is corrupt. */
+  #replaceRow(key: string, slot: number, state: KeyState | null): void {
     const wasDirty = this.#dirty.delete(key);
     const { document, deadlineMs, hasExpired } = state ?? NO_DOCUMENT;
     if (state === null) this.corruptReads++;
@@ -298,34 +283,11 @@ export class Indexer {
     if (document === null) this.index.remove(key);
     else this.#beginChange(this.index.put(key, slot, deadlineMs, document!), wasDirty, key);
   }
-
-  #isAheadOfScan(slot: number): boolean {
-    const at = this.#scanAt;
-    return this.#unscanned?.[slot] === 1 && (slot !== at.slot || at.hash === 0);
-  }
-
-  #hasPrefix(ref: Ref): boolean {
-    const { arena } = this.#reader.store;
-    const bytes = arena.bytes[ref >>> 16]!;
-    const offset = arena.keyOffset(ref);
-    const length = arena.keyLength(ref);
-    for (const prefix of this.definition.prefixes) {
-      if (prefix.length > length) continue;
-      let at = 0;
-      while (at < prefix.length && prefix.charCodeAt(at) === bytes[offset + at]) at++;
-      if (at === prefix.length) return true;
-    }
-    return false;
-  }
-}
-
-function slotOfKey(key: string): number {
-  return slotOf(viewOf(Buffer.from(key, "latin1")), 0, key.length);
 }
 
 function moveKeys(from: Set<string>, to: Set<string>, slots: Uint8Array): void {
   for (const key of from) {
-    if (slots[slotOfKey(key)] === 0) continue;
+    if (slots[slotOfText(key)] === 0) continue;
     from.delete(key);
     to.add(key);
   }

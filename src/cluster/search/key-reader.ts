@@ -1,11 +1,11 @@
 // Reads the keys of one database for the indexer. Unlike a command, it does not count as a use for
 // eviction or for the cache, and it leaves the time of the keyspace as it is.
-import { Buffer } from "node:buffer";
-import { viewOf } from "../../base/bytes.ts";
 import { limits } from "../../base/limits/limits.ts";
+import { slotOf } from "../../base/slot.ts";
 import type { IndexDefinition } from "../../search/definition.ts";
 import type { DocumentCopy } from "../../search/document-copy.ts";
 import type { Steps, StoredDocument } from "../../search/documents.ts";
+import { TextBytes } from "../../search/text-bytes.ts";
 import { NEVER } from "../../storage/collections/element-expiries.ts";
 import { coldLeavesIn } from "../../storage/disk/leaf-walk.ts";
 import { NO_EXPIRY, RecordType, type Ref, type ScanPosition } from "../../storage/keyspace.ts";
@@ -28,6 +28,12 @@ export interface KeyState {
 }
 
 export const NO_DOCUMENT: KeyState = { document: null, deadlineMs: Infinity, hasExpired: false };
+
+const keyBytes = new TextBytes();
+
+export function slotOfText(key: string): number {
+  return slotOf(keyBytes.set(key).view, 0, key.length);
+}
 
 /** Reads the database that has the number 0 when this object is created. */
 export class KeyReader {
@@ -115,7 +121,7 @@ export class KeyReader {
 
   /** Sets the store's slot and hash. Returns a view of the key, or null if its slot has no keys. */
   #hash(key: string): DataView | null {
-    const view = viewOf(Buffer.from(key, "latin1"));
+    const { view } = keyBytes.set(key);
     this.store.hashKey(view, 0, key.length);
     return this.store.rootOf(this.database, this.store.slot) === 0 ? null : view;
   }
@@ -134,7 +140,7 @@ export class KeyReader {
    * @throws DbError `VALUE_CORRUPT`.
    */
   read(
-    key: Uint8Array,
+    key: string,
     copy: DocumentCopy,
     nowMs: number,
     wasCold: boolean,
@@ -142,7 +148,7 @@ export class KeyReader {
   ): KeyState | Promise<void> {
     const { store, database, keyspace } = this;
     const { arena, residency } = store;
-    const view = viewOf(key);
+    const { view } = keyBytes.set(key);
     store.hashKey(view, 0, key.length);
     const root = store.rootOf(database, store.slot);
     let ref = store.table.find(root, store.keyHash, view, 0, key.length);
@@ -158,7 +164,7 @@ export class KeyReader {
     return keyspace.pages.attempt(attempt, run) ?? state;
   }
 
-  #stateOf(key: Uint8Array, ref: Ref, copy: DocumentCopy, nowMs: number): KeyState {
+  #stateOf(key: string, ref: Ref, copy: DocumentCopy, nowMs: number): KeyState {
     const { store, keyspace } = this;
     if (store.isExpired(ref, nowMs)) return { ...NO_DOCUMENT, hasExpired: true };
     const expireAt = store.arena.expireAt(ref);
@@ -169,7 +175,13 @@ export class KeyReader {
       if (nextMs !== NEVER) deadlineMs = Math.min(deadlineMs, nextMs);
       hasExpired = store.elementExpiries.earliest(ref) <= nowMs;
     }
-    const document = copy.step({ keyspace, key, nowMs, find: () => ref });
+    const document = copy.step({
+      keyspace,
+      key: keyBytes.bytes.subarray(0, key.length),
+      keyView: keyBytes.view,
+      nowMs,
+      find: () => ref,
+    });
     return { document, deadlineMs, hasExpired };
   }
 }

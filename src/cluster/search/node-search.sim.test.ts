@@ -11,6 +11,7 @@ import { MACHINES, ShardedCluster } from "../testing/sharded-cluster.ts";
 import { SimCluster } from "../testing/sim-cluster.ts";
 import { SplitCluster } from "../testing/split-cluster.ts";
 import { Indexer } from "./indexer.ts";
+import { KeyReader } from "./key-reader.ts";
 import { ShardIndexes } from "./shard-indexes.ts";
 import { describeByScan, describeIndex } from "./testing/full-scan.ts";
 
@@ -136,6 +137,71 @@ test("leadership is not balanced toward a node that is building an index", async
   expect(ledCount()).toBe(4);
   for (const spy of building) spy.mockRestore();
   await cluster.until("the leaders are balanced", () => ledCount() === 2);
+});
+
+test.each([
+  ["only when it has the index", false],
+  ["if the index fits on no node", true],
+])("leadership is balanced toward a node %s", async (_, isEverywhere) => {
+  changeLimits({ searchRoundKeys: 2, searchStepsMax: 8 });
+  const cluster = await ShardedCluster.of(6, 4);
+  await write(cluster, 300);
+  const leader = cluster.leader();
+  const small = MACHINES.filter((number) => isEverywhere || number !== leader);
+  for (const number of small) cluster.nodeOf(number).search.setLimit(1);
+  for (const number of MACHINES) cluster.nodeOf(number).search.setDefinitions([DEFINITION]);
+  await cluster.world.advance(2000);
+  for (const number of small) expect(cluster.nodeOf(number).search.bytes).toBe(0);
+  const ledCount = (): number => cluster.nodeOf(leader).shards.led().length;
+  for (const shard of [2, 3, 4]) await cluster.transferLeadership(shard, leader);
+  await cluster.world.advance(10_000);
+  expect(ledCount()).toBe(isEverywhere ? 2 : 4);
+  for (const number of small) cluster.nodeOf(number).search.setLimit(0);
+  await cluster.until("the leaders are balanced", () => ledCount() === 2);
+});
+
+test("an abandoned build starts again without a query when keys are deleted", async () => {
+  changeLimits({ searchStepsMax: 8 });
+  const { cluster, node } = await single();
+  await write(cluster, 2000);
+  node.search.setLimit(50_000);
+  node.search.setDefinitions([DEFINITION]);
+  await cluster.until("the build is abandoned", () => node.search.abandoned === 1);
+  await cluster.run(1, "DEL", ...Array.from({ length: 1990 }, (_, at) => `doc${at}`));
+  await cluster.until("the build", () => node.search.abandoned + node.search.building === 0);
+  expect(await checkedDocuments(cluster, node)).toBe(10);
+});
+
+test("indexes that are built together share one scan of the keys", async () => {
+  const { cluster, node } = await single();
+  await write(cluster, 1000);
+  const scan = vi.spyOn(KeyReader.prototype, "scan");
+  const definitions = Array.from({ length: 90 }, (_, at) =>
+    parseDefinition(`PREFIX 1 doc${at + 10} SCHEMA a TEXT`.split(" ")),
+  );
+  // A replay of the log defines them one after another.
+  for (let count = 1; count <= 90; count++) node.search.setDefinitions(definitions.slice(0, count));
+  await cluster.until("the builds", () => node.search.building === 0);
+  const spans = scan.mock.calls.length;
+  scan.mockRestore();
+  expect(spans).toBe(Math.ceil(1000 / limits.searchRoundKeys));
+  const rows = definitions.map((each) => node.system.indexes.indexerOf(each)!.index.rowCount);
+  expect(rows).toEqual(definitions.map(() => 11));
+});
+
+test("a small index does not wait for a large one that shares its scan", async () => {
+  changeLimits({ searchRoundKeys: 2, searchStepsMax: 4 });
+  const { cluster, node } = await single();
+  await write(cluster, 2000);
+  cluster.iterationMs = 1;
+  const small = parseDefinition("PREFIX 1 doc199 SCHEMA a TEXT".split(" "));
+  node.search.setDefinitions([DEFINITION, small]);
+  const { indexes } = node.system;
+  await cluster.until("the small build", () => indexes.indexerOf(small)!.isBuilt);
+  expect(indexes.indexerOf(small)!.index.rowCount).toBe(11);
+  expect(indexes.indexerOf(DEFINITION)!.dirtyCount).toBeLessThan(200);
+  expect(indexes.indexerOf(DEFINITION)!.index.rowCount).toBeLessThan(1500);
+  expect(await checkedDocuments(cluster, node)).toBe(2000);
 });
 
 test("a document that changes while it is copied is read again", async () => {

@@ -81,6 +81,12 @@ export class NodeSearch {
     return [...this.#shards].reduce((sum, { building }) => sum + building, 0);
   }
 
+  /** The number of defined indexes that a local replica has given up. */
+  get abandoned(): number {
+    const ids = [...this.#shards].flatMap((shard) => shard.abandonedIds);
+    return new Set(ids.filter((id) => this.#defined.has(id))).size;
+  }
+
   /** The number of changed keys that have yet to be indexed. */
   get dirtyKeys(): number {
     return [...this.#shards].reduce((sum, { dirtyKeys }) => sum + dirtyKeys, 0);

@@ -1,38 +1,52 @@
 // Finds the indexes of a key without comparing it with the prefixes of all others.
-import type { Indexer } from "./indexer.ts";
+import type { IndexDefinition } from "../../search/definition.ts";
+import type { Ref } from "../../storage/keyspace.ts";
+import type { KeyspaceStore } from "../../storage/store.ts";
 
-const NONE: readonly Indexer[] = [];
+const NONE: readonly never[] = [];
 
 const extended = (hash: number, byte: number): number =>
   (Math.imul(hash, 257) + byte + 1) & 0x3fffffff;
 
-export class PrefixTable {
-  readonly #byHash = new Map<number, Indexer[]>();
+export class PrefixTable<Item extends { readonly definition: IndexDefinition }> {
+  readonly #byHash = new Map<number, { readonly prefix: string; readonly items: Item[] }[]>();
   /** The lengths of all prefixes, in ascending order. */
   readonly #lengths: number[];
 
-  constructor(indexers: Iterable<Indexer>) {
+  constructor(items: Iterable<Item>) {
     const lengths = new Set<number>();
-    for (const indexer of indexers) {
-      for (const prefix of indexer.definition.prefixes) {
+    for (const item of items) {
+      for (const prefix of item.definition.prefixes) {
         let hash = 0;
         for (let at = 0; at < prefix.length; at++) hash = extended(hash, prefix.charCodeAt(at));
-        if (!this.#byHash.has(hash)) this.#byHash.set(hash, []);
-        this.#byHash.get(hash)!.push(indexer);
+        const entries = this.#byHash.get(hash) ?? [];
+        this.#byHash.set(hash, entries);
+        const entry = entries.find((each) => each.prefix === prefix);
+        if (entry === undefined) entries.push({ prefix, items: [item] });
+        else entry.items.push(item);
         lengths.add(prefix.length);
       }
     }
     this.#lengths = [...lengths].sort((left, right) => left - right);
   }
 
-  /** Returns the indexers that have a prefix of the key, and rarely others. Some may repeat. */
-  candidates(bytes: Uint8Array, offset: number, length: number): readonly Indexer[] {
-    let [found, hash, at] = [NONE, 0, 0];
+  /** Returns the items that have a prefix of a record's key, once for each such prefix. */
+  matching(arena: KeyspaceStore["arena"], ref: Ref): readonly Item[] {
+    const bytes = arena.bytes[ref >>> 16]!;
+    const offset = arena.keyOffset(ref);
+    const length = arena.keyLength(ref);
+    let found: readonly Item[] = NONE;
+    let hash = 0;
+    let at = 0;
     for (const end of this.#lengths) {
       if (end > length) break;
       for (; at < end; at++) hash = extended(hash, bytes[offset + at]!);
-      const more = this.#byHash.get(hash);
-      if (more !== undefined) found = found === NONE ? more : found.concat(more);
+      for (const { prefix, items } of this.#byHash.get(hash) ?? NONE) {
+        let equal = 0;
+        while (equal < end && prefix.charCodeAt(equal) === bytes[offset + equal]) equal++;
+        if (equal === end && prefix.length === end)
+          found = found === NONE ? items : found.concat(items);
+      }
     }
     return found;
   }

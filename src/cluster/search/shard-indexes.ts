@@ -7,12 +7,13 @@ import { type Failure, notExecuted } from "../../replica/outcome.ts";
 import type { Replica } from "../../replica/replica.ts";
 import type { IndexDefinition } from "../../search/definition.ts";
 import { INTERNAL_ERROR } from "../../search/faults.ts";
-import type { SearchIndex } from "../../search/index/search-index.ts";
+import { SearchIndex } from "../../search/index/search-index.ts";
 import { CORRUPT_VALUE_ERROR } from "../../storage/disk/value-log.ts";
 import type { ChangeObserver, Ref } from "../../storage/keyspace.ts";
 import type { IndexMemory } from "../resources/memory-limit.ts";
-import { Indexer } from "./indexer.ts";
+import { ALL_SLOTS, Indexer } from "./indexer.ts";
 import { KeyReader } from "./key-reader.ts";
+import { KeyScan } from "./key-scan.ts";
 import type { NodeSearch } from "./node-search.ts";
 import { PrefixTable } from "./prefix-table.ts";
 
@@ -62,7 +63,9 @@ export class ShardIndexes implements ChangeObserver {
   #reader: KeyReader | null = null;
   /** The indexers by the ID of their definition. */
   readonly #byId = new Map<string, Indexer>();
-  #byPrefix = new PrefixTable([]);
+  #byPrefix = new PrefixTable<Indexer>([]);
+  /** The latest scan of all slots, which new indexes share until it has begun. */
+  #build: KeyScan | null = null;
   /** Those that may have work or are awaited, in the order of their turns. */
   #busy = new Set<Indexer>();
   /** What each indexer has contributed to `#memory`. */
@@ -173,7 +176,11 @@ export class ShardIndexes implements ChangeObserver {
 
   /** The number of indexes that cannot answer until a scan has ended. */
   get building(): number {
-    return [...this.#busy].filter(({ isBuilt, isScanning }) => !isBuilt || isScanning).length;
+    return [...this.#busy].filter(({ isBuilt, scan }) => !isBuilt || scan !== null).length;
+  }
+
+  get abandonedIds(): string[] {
+    return [...this.#abandoned.keys()];
   }
 
   /** The number of changed keys that have yet to be indexed. */
@@ -191,9 +198,7 @@ export class ShardIndexes implements ChangeObserver {
     const { store, database } = this.#reader!;
     if (store.isTentative || store.arena.databaseOf(ref) !== database.id) return;
     let hasWork = false;
-    const { arena } = store;
-    const [bytes, offset] = [arena.bytes[ref >>> 16]!, arena.keyOffset(ref)];
-    for (const indexer of this.#byPrefix.candidates(bytes, offset, arena.keyLength(ref))) {
+    for (const indexer of this.#byPrefix.matching(store.arena, ref)) {
       if (!indexer.keyChanged(ref, isRemoved)) continue;
       this.#busy.add(indexer);
       hasWork = true;
@@ -203,8 +208,10 @@ export class ShardIndexes implements ChangeObserver {
   }
 
   slotsChanged(slots: readonly number[]): void {
+    if (slots.length === 0) return;
     this.#busy = new Set(this.#byId.values());
-    for (const indexer of this.#busy) indexer.slotsChanged(slots);
+    const scan = new KeyScan(this.#reader!);
+    for (const indexer of this.#busy) indexer.slotsChanged(slots, scan);
     this.#search.schedule(this);
   }
 
@@ -214,6 +221,9 @@ export class ShardIndexes implements ChangeObserver {
     // Keys without an indexed prefix use up memory too, and cause no step.
     this.#search.freeDroppedIfShort();
     this.#follow();
+    // A follower gets no query that would try again when there is more memory per key.
+    if (this.#abandoned.size > 0)
+      for (const id of this.abandonedIds) this.#retryIfDue(id, -Infinity);
     if (this.#isPaused) this.#search.schedule(this);
   }
 
@@ -250,19 +260,32 @@ export class ShardIndexes implements ChangeObserver {
       const reader = this.#reader ?? this.#attach();
       for (const [id, definition] of wanted) {
         if (this.#byId.has(id) || this.#abandoned.has(id)) continue;
-        this.#byId.set(id, new Indexer(reader, definition, this.#isReplaying));
+        this.#byId.set(
+          id,
+          new Indexer(reader, new SearchIndex(definition), this.#buildScan(reader)),
+        );
       }
     }
     this.#busy = new Set(this.#byId.values());
     this.#byPrefix = new PrefixTable(this.#busy);
     for (const indexer of this.#sizes.keys()) {
       if (this.#busy.has(indexer)) continue;
+      indexer.scan?.leave(indexer);
       this.#setSize(indexer, 0, 0);
       this.#sizes.delete(indexer);
     }
     this.#measure();
     if (this.isActive || this.hasWaiters) this.#search.schedule(this);
     else this.#replica.throttle.setForIndexes(0);
+  }
+
+  #buildScan(reader: KeyReader): KeyScan | null {
+    // During a replay, the keys are yet to arrive.
+    if (reader.database.keys === 0 && !this.#isReplaying) return null;
+    if (this.#build?.hasBegun === false) return this.#build;
+    this.#build = new KeyScan(reader);
+    this.#build.add(ALL_SLOTS);
+    return this.#build;
   }
 
   /** Forgets that a build was abandoned, so that creating its index again is another attempt. */
@@ -307,7 +330,7 @@ export class ShardIndexes implements ChangeObserver {
 
   #detach(): void {
     if (this.#reader !== null) this.#reader.store.observer = null;
-    this.#reader = null;
+    this.#reader = this.#build = null;
     this.#byId.clear();
     this.#busy.clear();
     this.#abandoned.clear();
@@ -400,7 +423,7 @@ export class ShardIndexes implements ChangeObserver {
       strength = Math.max(strength, (backlog - BACKLOG_FROM) / (BACKLOG_TO - BACKLOG_FROM));
       const wait = this.#awaited.get(indexer);
       if (wait === undefined) continue;
-      if (indexer.isScanning) wait.sinceMs = nowMs;
+      if (indexer.scan !== null) wait.sinceMs = nowMs;
       strength = Math.max(strength, (nowMs - wait.sinceMs - THROTTLE_AFTER_MS) / THROTTLE_RAMP_MS);
     }
     this.#replica.throttle.setForIndexes(strength);

@@ -1,7 +1,7 @@
 // Takes the values of the indexed fields from a hash or a JSON document, and checks them.
 import { Buffer } from "node:buffer";
 import { createHash } from "node:crypto";
-import { latin1 } from "../../base/bytes.ts";
+import { bufferOf, latin1 } from "../../base/bytes.ts";
 import { limitText } from "../../base/limits/limit.ts";
 import { limits } from "../../base/limits/limits.ts";
 import { isOnMap } from "../../commands/geo/geohash.ts";
@@ -27,7 +27,7 @@ const DIGESTED_BYTES_MIN = 256;
 /** 96 bits of a cryptographic hash. */
 export type Digest = readonly [number, number];
 /** It equals no digest, not even itself. */
-const NO_DIGEST: Digest = [NaN, NaN];
+export const NO_DIGEST: Digest = [NaN, NaN];
 
 /** The values of one field. Only the list that suits its type has any. */
 export interface FieldValues {
@@ -48,6 +48,8 @@ export interface FieldValues {
 export interface RowValues {
   readonly fields: readonly FieldValues[];
   readonly size: number;
+  /** Whether a digest is cheaper than indexing the values again. */
+  readonly isWorthDigest: boolean;
   readonly failure: string | null;
 }
 
@@ -57,32 +59,41 @@ export function* valuesOf(
   document: StoredDocument,
   meter: Meter,
 ): Steps<RowValues> {
-  const causedBy = ({ name }: Field): string => (skipsInvalid ? ` with field ${name}` : "");
   const all: FieldValues[] = [];
   let failure: string | null = null;
   let bytes = 0;
-  for (const field of fields) {
+  while (all.length < fields.length) {
+    const field = fields[all.length]!;
     let values = noValues();
     try {
-      yield* readField(field, document, values, meter);
+      const arrays = readField(field, document, values);
+      if (arrays !== null) yield* addElements(field, arrays, values, meter);
     } catch (error) {
       // A JSONPath can need too much work, or select too much.
       if (!(error instanceof SearchError)) throw error;
-      values = { ...noValues(), failure: error.message + causedBy(field) };
+      values = { ...noValues(), failure: error.message + causedBy(field, skipsInvalid) };
     }
     all.push(values);
+    if (meter.spend(60 + values.bytes + values.vectors.length * (values.vectors[0]?.length ?? 0)))
+      yield;
     failure ??= values.failure;
     if ((bytes += values.bytes) > limits.searchDocumentBytesMax) {
       const largest = all.reduce((a, b) => (b.bytes > a.bytes ? b : a));
       const at = all.indexOf(largest);
-      failure ??= tooLarge() + causedBy(fields[at]!);
+      failure ??= tooLarge() + causedBy(fields[at]!, skipsInvalid);
       bytes -= largest.bytes;
       all[at] = noValues();
     }
-    if (failure !== null && !skipsInvalid) return { fields: [], size: 0, failure };
+    if (failure !== null && !skipsInvalid)
+      return { fields: [], size: 0, isWorthDigest: false, failure };
   }
+  const isWorthDigest = bytes >= DIGESTED_BYTES_MIN;
   for (const { vectors } of all) for (const vector of vectors) bytes += vector.length;
-  return { fields: all, size: bytes, failure };
+  return { fields: all, size: bytes, isWorthDigest, failure };
+}
+
+function causedBy({ name }: Field, skipsInvalid: boolean | undefined): string {
+  return skipsInvalid ? ` with field ${name}` : "";
 }
 
 function noValues(): FieldValues {
@@ -90,38 +101,49 @@ function noValues(): FieldValues {
   return { isMissing: true, stored, texts: [], numbers: [], vectors: [], bytes: 0, failure: null };
 }
 
-/** Adds the valid values of a field to `into`, until they are too large. */
-function* readField(
-  field: Field,
-  document: StoredDocument,
-  into: FieldValues,
-  meter: Meter,
-): Steps<void> {
+/** Adds a field's vectors or its only value. Returns the JSON texts if it has several values. */
+function readField(field: Field, document: StoredDocument, into: FieldValues): Uint8Array[] | null {
   if (field.type === "VECTOR") {
     const vectors = vectorsOf(field, document);
     if (vectors === null) into.failure = `Invalid vector in field ${field.name}`;
-    else [into.vectors, into.isMissing] = [vectors, vectors.length === 0];
-    if (meter.spend(into.vectors.length * field.dimensions)) yield;
-    return;
+    else into.vectors = vectors;
+    into.isMissing = into.vectors.length === 0;
+    return null;
   }
   const stored = field.isIndexed || field.isSortable ? storedValues(field, document) : [];
+  const first = stored[0];
+  const isJson = document.on === "JSON";
   // The copy of a document lacks the members of objects.
-  const isObject = document.on === "JSON" && stored[0]?.[0] === OPEN_BRACE;
-  if (field.type === "TAG") into.stored = isObject ? null : stored[0];
+  if (field.type === "TAG") into.stored = isJson && first?.[0] === OPEN_BRACE ? null : first;
   for (const whole of stored) into.bytes += whole.length;
-  if (into.bytes > limits.searchDocumentBytesMax) return;
+  if (first === undefined || into.bytes > limits.searchDocumentBytesMax) return null;
+  into.isMissing = false;
+  if (isJson && (stored.length > 1 || first[0] === OPEN_BRACKET)) return stored;
+  addPlain(field, isJson ? fromJson(field, first) : first, into);
+  return null;
+}
+
+/** Adds the valid values among JSON texts and their elements, until they are too large. */
+function* addElements(
+  field: Field,
+  texts: readonly Uint8Array[],
+  into: FieldValues,
+  meter: Meter,
+): Steps<void> {
   let count = 0;
-  for (const whole of stored) {
-    for (const value of document.on === "JSON" ? elementsOf(whole) : [whole]) {
+  for (const whole of texts) {
+    for (const value of elementsOf(whole)) {
       if (count++ > 0 && (into.bytes += VALUE_BYTES) > limits.searchDocumentBytesMax) return;
-      const plain = document.on === "JSON" ? fromJson(field, value) : value;
-      if (plain === "invalid" || (plain !== null && !addValue(field, plain, into)))
-        into.failure ??= `Invalid ${field.type.toLowerCase()} value in field ${field.name}`;
+      addPlain(field, fromJson(field, value), into);
       if (meter.spend(60 + value.length)) yield;
     }
   }
-  into.isMissing =
-    (into.failure === null ? stored.length : into.texts.length + into.numbers.length) === 0;
+}
+
+function addPlain(field: Field, plain: Uint8Array | null | "invalid", into: FieldValues): void {
+  if (plain === "invalid" || (plain !== null && !addValue(field, plain, into)))
+    into.failure ??= `Invalid ${field.type.toLowerCase()} value in field ${field.name}`;
+  into.isMissing = into.failure !== null && into.texts.length + into.numbers.length === 0;
 }
 
 /** The reason of a failure because of `searchDocumentBytesMax`. */
@@ -159,9 +181,8 @@ export function* elementsOf(json: Uint8Array): Generator<Uint8Array, void, void>
 /** Returns the content of a JSON string, or null if the value has another type. */
 export function jsonString(json: Uint8Array): Uint8Array | null {
   if (json[0] !== QUOTE) return null;
-  const bytes = Buffer.from(json.buffer, json.byteOffset, json.length);
-  if (!bytes.includes(BACKSLASH)) return json.subarray(1, -1);
-  return Buffer.from(JSON.parse(bytes.toString()) as string);
+  if (!json.includes(BACKSLASH)) return json.subarray(1, -1);
+  return Buffer.from(JSON.parse(bufferOf(json).toString()) as string);
 }
 
 /** Converts a JSON value to what a hash would hold. As in Redis, nulls are skipped. */
@@ -218,9 +239,8 @@ export function firstText(field: Exclude<Field, VectorField>, from: StoredDocume
   return null;
 }
 
-/** Returns two numbers that identify the values, or `NO_DIGEST` if indexing them is as cheap. */
+/** Returns two numbers that identify the values. */
 export function* digestOf({ fields, failure }: RowValues, meter: Meter): Steps<Digest> {
-  if (fields.reduce((sum, { bytes }) => sum + bytes, 0) < DIGESTED_BYTES_MIN) return NO_DIGEST;
   const hash = createHash("sha256").update(JSON.stringify(failure));
   for (const { isMissing, stored, texts, numbers, vectors } of fields) {
     const shape = [Number(isMissing), texts.length, numbers.length, vectors.length];

@@ -105,7 +105,16 @@ let allRows: RowSet = new Uint32Array(0);
 
 /** Whether a term is worth a directory, because it has 1/128 of the rows of a full segment. */
 export function isFrequent({ terms }: Segment, term: number): boolean {
-  return terms.rowsOf(term) * DIRECTORIES_MAX > limits.searchSegmentRowsMax;
+  return terms.rowsOf(term) >= frequentRowsMin();
+}
+
+export function frequentRowsMin(): number {
+  return Math.floor(limits.searchSegmentRowsMax / DIRECTORIES_MAX) + 1;
+}
+
+/** Returns the most that the directories of a segment can take, whichever queries arrive. */
+export function directoryBytesOf({ terms, rowCount }: Segment): number {
+  return Math.min(terms.frequentCount, DIRECTORIES_MAX) * 3 * 4 * ((rowCount + 31) >>> 5);
 }
 
 /** Returns the directory of a term, and adds the occurrences that it lacks. */

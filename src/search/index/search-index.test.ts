@@ -6,7 +6,10 @@ import { SearchError, type Steps } from "../documents.ts";
 import type { ShardHits } from "../query.ts";
 import { parseDefinition } from "../syntax/definition-syntax.ts";
 import { parseSearch } from "../syntax/search-syntax.ts";
+import { directoryOf } from "./occurrences.ts";
 import { SearchIndex } from "./search-index.ts";
+import { WORD } from "./segment.ts";
+import { Meter } from "./stepwise.ts";
 import { documentOf, finish, search, utf8, type Values } from "./testing/test-index.ts";
 
 class Fixture {
@@ -331,4 +334,22 @@ test("each scorer follows its formula", () => {
     const { hits } = fixture.search("cat|dog", `WITHSCORES SCORER ${scorer}`);
     expect(hits[0]!.score).toBeCloseTo(score, 12);
   }
+});
+
+test("the memory of an index includes the directories of its frequent terms", () => {
+  const words = distinctWords(100);
+  const fixture = new Fixture("SCHEMA t TEXT");
+  for (let at = 0; at < 2_048; at++) finish(fixture.put(`k${at}`, { t: words }));
+  const { segment } = fixture.index.snapshot().views[0]!;
+  const parts = words.split(" ").flatMap((word): unknown[] => {
+    const term = segment.terms.find(WORD, Buffer.from(word), word.length);
+    return Object.values(finish(directoryOf(segment, term, new Meter())));
+  });
+  const arrays = parts.filter((part) => ArrayBuffer.isView(part));
+  const directoryBytes = arrays.reduce((sum, { byteLength }) => sum + byteLength, 0);
+  // A row has ten numbers, and their list has at most 50% of spare room.
+  const otherBytesMax = segment.terms.bytes + segment.keys.bytes + 2_048 * 80 * 1.5;
+  const otherBytes = fixture.index.bytes - directoryBytes;
+  expect(otherBytes).toBeGreaterThanOrEqual(segment.terms.bytes + segment.keys.bytes + 2_048 * 80);
+  expect(otherBytes).toBeLessThan(otherBytesMax);
 });

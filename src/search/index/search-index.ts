@@ -1,11 +1,11 @@
 // The index of one shard for one definition: a list of segments, and the live rows of each.
-import { Buffer } from "node:buffer";
 import { invariant } from "../../base/invariant.ts";
 import { limits } from "../../base/limits/limits.ts";
 import type { IndexDefinition } from "../definition.ts";
 import type { Steps, StoredDocument } from "../documents.ts";
+import { TextBytes } from "../text-bytes.ts";
 import { WordReader } from "../text/words.ts";
-import { digestOf, valuesOf } from "./field-values.ts";
+import { digestOf, NO_DIGEST, valuesOf } from "./field-values.ts";
 import { LiveRows, type SegmentView } from "./live-rows.ts";
 import { nextRow } from "./row-sets.ts";
 import { Segment } from "./segment.ts";
@@ -15,6 +15,8 @@ import { hashOf } from "./term-table.ts";
 /** An open segment is not compacted while it has fewer rows and a smaller size than this. */
 const COMPACTED_ROWS_MIN = 128;
 const COMPACTED_SIZE_MIN = 64 * 1024;
+
+const keyBytes = new TextBytes();
 
 /** A document that could not be indexed completely. */
 export interface IndexFailure {
@@ -90,8 +92,7 @@ export class SearchIndex {
     const wasAbandoned = this.#writing !== null;
     this.#writing = writing;
     if (wasAbandoned) this.#dropEmptyParts();
-    const keyBytes = Buffer.from(key, "latin1");
-    const steps = this.#append(writing, keyBytes, deadlineMs, document);
+    const steps = this.#append(writing, key, deadlineMs, document);
     let step = steps.next();
     for (; step.done !== true; step = steps.next()) {
       yield step.value;
@@ -99,7 +100,7 @@ export class SearchIndex {
     }
     const { part } = writing;
     if (part !== null && !writing.isCanceled) {
-      this.#delete(keyBytes);
+      this.#delete(key);
       part.segment.keys.setLink(part.segment.keyTermOf(step.value), step.value);
       part.add(step.value);
     }
@@ -109,7 +110,7 @@ export class SearchIndex {
 
   remove(key: string): void {
     if (this.#writing?.key === key) this.#writing.isCanceled = true;
-    this.#delete(Buffer.from(key, "latin1"));
+    this.#delete(key);
   }
 
   /** Removes the rows of the slots whose flags are not 0. */
@@ -185,15 +186,15 @@ export class SearchIndex {
   /** Sets `writing.part` and returns the new row, unless the existing row can stay. */
   *#append(
     writing: { readonly slot: number; part: LiveRows | null },
-    key: Uint8Array,
+    key: string,
     deadlineMs: number,
     document: StoredDocument,
   ): Steps<number> {
     const meter = new Meter();
     const values = yield* valuesOf(this.definition, document, meter);
-    const digest = yield* digestOf(values, meter);
+    const digest = values.isWorthDigest ? yield* digestOf(values, meter) : NO_DIGEST;
     const row = { key, slot: writing.slot, deadlineMs, values, digest };
-    const old = Number.isNaN(digest[0]) ? null : this.#find(key);
+    const old = digest === NO_DIGEST ? null : this.#find(key);
     // Compaction puts the keys of a wasteful segment again, in order to move them.
     if (old !== null && !isWasteful(old.part) && old.part.segment.isSame(old.row, row)) return -1;
     let part = this.#parts.at(-1);
@@ -212,16 +213,17 @@ export class SearchIndex {
     if (this.#writing !== null && slots[this.#writing.slot] !== 0) this.#writing.isCanceled = true;
   }
 
-  #find(key: Uint8Array): { readonly part: LiveRows; readonly row: number } | null {
-    const hash = hashOf(0, key, key.length);
+  #find(key: string): { readonly part: LiveRows; readonly row: number } | null {
+    const { bytes } = keyBytes.set(key);
+    const hash = hashOf(0, bytes, key.length);
     for (const part of this.#parts) {
-      const row = part.segment.rowOf(key, hash);
+      const row = part.segment.rowOf(bytes, key.length, hash);
       if (part.has(row)) return { part, row };
     }
     return null;
   }
 
-  #delete(key: Uint8Array): void {
+  #delete(key: string): void {
     const old = this.#find(key);
     old?.part.delete(old.row);
     if (old?.part.size === 0) this.#dropEmptyParts();

@@ -1,15 +1,15 @@
 // A segment holds the terms and columns of consecutive rows, and only ever grows. Which of its rows
 // are live is recorded elsewhere, so indexes and running queries can share it.
-import { Buffer } from "node:buffer";
-import { latin1 } from "../../base/bytes.ts";
 import { MIB } from "../../base/limits/limit.ts";
 import { limits } from "../../base/limits/limits.ts";
 import type { IndexDefinition, TagField, TextField } from "../definition.ts";
 import type { Steps } from "../documents.ts";
+import { TextBytes, textOfRange } from "../text-bytes.ts";
 import { STEM_GROWTH_MAX, stemOf } from "../text/stems.ts";
 import { foldCase, isStopWord, syntaxOf, type WordReader } from "../text/words.ts";
 import { VectorColumn } from "../vectors/vector-column.ts";
-import { type Digest, type FieldValues, type RowValues, sortText } from "./field-values.ts";
+import { type Digest, type RowValues, sortText } from "./field-values.ts";
+import { directoryBytesOf } from "./occurrences.ts";
 import { copyInto, type Meter } from "./stepwise.ts";
 import { NO_TERM, TermTable } from "./term-table.ts";
 
@@ -58,6 +58,8 @@ const FAILURE = 7;
 const DIGEST = 8;
 const ROW_NUMBERS = 10;
 
+const textBytes = new TextBytes();
+
 /** A list of numbers that grows in steps. */
 export class NumberList {
   items: Float64Array = new Float64Array(0);
@@ -79,7 +81,7 @@ export class NumberList {
 
 /** What `Segment.append` stores. */
 export interface NewRow {
-  readonly key: Uint8Array;
+  readonly key: string;
   readonly slot: number;
   readonly deadlineMs: number;
   readonly values: RowValues;
@@ -150,8 +152,8 @@ export class Segment {
   }
 
   /** Returns the latest row of a key, or -1. */
-  rowOf(key: Uint8Array, hash?: number): number {
-    const term = this.keys.find(0, key, key.length, hash);
+  rowOf(key: Uint8Array, length: number, hash: number): number {
+    const term = this.keys.find(0, key, length, hash);
     return term === NO_TERM ? -1 : this.keys.linkOf(term);
   }
 
@@ -194,16 +196,47 @@ export class Segment {
     const at = row * ROW_NUMBERS;
     const { items } = this.#rows;
     this.#rows.length += ROW_NUMBERS;
-    items[at + KEY] = this.keys.intern(0, key, key.length);
+    items[at + KEY] = this.keys.intern(0, textBytes.set(key).bytes, key.length);
     items[at + SLOT] = slot;
     items[at + DEADLINE] = deadlineMs;
-    [items[at + DIGEST], items[at + DIGEST + 1]] = digest;
+    items[at + DIGEST] = digest[0];
+    items[at + DIGEST + 1] = digest[1];
     items[at + SIZE] = ROW_BYTES + key.length + values.size;
     this.size += items[at + SIZE]!;
     const { failure } = values;
-    items[at + FAILURE] = failure === null ? NO_TERM : yield* this.#intern(LABEL, failure);
-    for (let field = 0; field < values.fields.length; field++) {
-      yield* this.#addField(row, field, values.fields[field]!, words, meter);
+    const { terms } = this;
+    if (failure !== null) yield* terms.makeRoom(failure.length);
+    items[at + FAILURE] = failure === null ? NO_TERM : this.#intern(LABEL, failure);
+    for (let number = 0; number < values.fields.length; number++) {
+      const field = this.definition.fields[number]!;
+      const { isMissing, stored, texts, numbers, vectors } = values.fields[number]!;
+      if (field.type === "TAG" && field.isIndexed && stored !== undefined)
+        yield* this.#addTags(row, number, field, texts, stored, meter);
+      if (isMissing ? field.indexesMissing : field.type === "VECTOR" && field.isIndexed) {
+        const text = String(number);
+        if (!terms.hasRoom(text.length)) yield* terms.makeRoom(text.length);
+        this.#occur(this.#intern(isMissing ? MISSING : HAS_VECTOR, text), row, 0);
+      }
+      if (isMissing) continue;
+      if (field.isSortable && texts.length > 0)
+        yield* this.#addSortText(row, number, texts[0]!, meter);
+      const width = field.type === "GEO" ? 2 : 1;
+      for (let next = 0; next < numbers.length; next += width) {
+        const list = (this.numbers[number] ??= new NumberList());
+        if (!list.hasRoom(1 + width)) yield* list.makeRoom(1 + width);
+        if (width === 1) this.#widenBounds(number, list.length / 2, numbers[next]!);
+        list.push(row);
+        list.push(numbers[next]!);
+        if (width === 2) list.push(numbers[next + 1]!);
+        items[at + RECORDS]!++;
+        if (meter.spend(4)) yield;
+      }
+      if (!field.isIndexed) continue;
+      if (field.type === "TEXT") yield* this.#addWords(row, number, field, texts, words, meter);
+      for (let next = 0; field.type === "VECTOR" && next < vectors.length; next++) {
+        (this.vectors[number] ??= new VectorColumn(field)).append(row, vectors[next]!);
+        if (meter.spend(20 + field.dimensions)) yield;
+      }
     }
     this.#measure();
     return row;
@@ -222,53 +255,18 @@ export class Segment {
     for (const list of this.numbers) bytes += list?.items.byteLength ?? 0;
     for (const list of this.#sortTexts) bytes += list?.items.byteLength ?? 0;
     for (const column of this.vectors) bytes += column?.bytes ?? 0;
-    this.bytes = bytes;
+    this.bytes = bytes + directoryBytesOf(this);
   }
 
-  *#addField(
-    row: number,
-    at: number,
-    { isMissing, stored, texts, numbers, vectors }: FieldValues,
-    words: WordReader,
-    meter: Meter,
-  ): Steps<void> {
-    const field = this.definition.fields[at]!;
-    if (field.type === "TAG" && field.isIndexed && stored !== undefined) {
-      yield* this.#addTags(row, at, field, texts, stored, meter);
-    }
-    if (isMissing) {
-      if (field.indexesMissing) this.#occur(yield* this.#intern(MISSING, String(at)), row, 0);
-      return;
-    }
-    if (field.isSortable && texts.length > 0) {
-      const text = sortText(this.definition, field, texts[0]!);
-      if (meter.spend(text.length)) yield;
-      const label = yield* this.#intern(LABEL, text);
-      const list = (this.#sortTexts[at] ??= new NumberList());
-      if (!list.hasRoom(2)) yield* list.makeRoom(2);
-      list.push(row);
-      list.push(label);
-      if (meter.spend(texts[0]!.length)) yield;
-    }
-    const width = field.type === "GEO" ? 2 : 1;
-    for (let next = 0; next < numbers.length; next += width) {
-      const list = (this.numbers[at] ??= new NumberList());
-      if (!list.hasRoom(1 + width)) yield* list.makeRoom(1 + width);
-      if (width === 1) this.#widenBounds(at, list.length / 2, numbers[next]!);
-      list.push(row);
-      list.push(numbers[next]!);
-      if (width === 2) list.push(numbers[next + 1]!);
-      this.#rows.items[row * ROW_NUMBERS + RECORDS]!++;
-      if (meter.spend(4)) yield;
-    }
-    if (!field.isIndexed) return;
-    if (field.type === "TEXT") yield* this.#addWords(row, at, field, texts, words, meter);
-    if (field.type !== "VECTOR") return;
-    this.#occur(yield* this.#intern(HAS_VECTOR, String(at)), row, 0);
-    for (const vector of vectors) {
-      (this.vectors[at] ??= new VectorColumn(field)).append(row, vector);
-      if (meter.spend(20 + vector.length)) yield;
-    }
+  *#addSortText(row: number, at: number, value: Uint8Array, meter: Meter): Steps<void> {
+    const text = sortText(this.definition, this.definition.fields[at]!, value);
+    if (meter.spend(text.length)) yield;
+    const list = (this.#sortTexts[at] ??= new NumberList());
+    if (!list.hasRoom(2)) yield* list.makeRoom(2);
+    if (!this.terms.hasRoom(text.length)) yield* this.terms.makeRoom(text.length);
+    list.push(row);
+    list.push(this.#intern(LABEL, text));
+    if (meter.spend(value.length)) yield;
   }
 
   #widenBounds(field: number, position: number, value: number): void {
@@ -292,7 +290,8 @@ export class Segment {
     let position = 0;
     for (const text of texts) {
       if (text.length === 0 && field.indexesEmpty) {
-        this.#occur(yield* this.#intern(WORD, ""), row, (position << this.fieldBits) | at);
+        yield* terms.makeRoom(0);
+        this.#occur(this.#intern(WORD, ""), row, (position << this.fieldBits) | at);
       }
       words.start(text, syntaxOf(this.definition));
       for (let start = 0; words.next(); start = words.at) {
@@ -328,7 +327,7 @@ export class Segment {
     if (isStopWord(this.definition, word)) return terms.setLink(term, IGNORED);
     const stem = stemOf(this.definition, word);
     if (stem === word) return;
-    const stemTerm = terms.intern(STEM, Buffer.from(stem, "latin1"), stem.length);
+    const stemTerm = this.#intern(STEM, stem);
     terms.setLink(term, terms.linkOf(stemTerm));
     terms.setLink(stemTerm, term);
   }
@@ -342,7 +341,9 @@ export class Segment {
     meter: Meter,
   ): Steps<void> {
     const trims = separator !== "";
-    let [count, tag] = [0, ""];
+    const { terms } = this;
+    let count = 0;
+    let tag = "";
     for (const text of texts) {
       for (let next = 0; next <= text.length;) {
         const found = separator === "" ? -1 : text.indexOf(separator.charCodeAt(0), next);
@@ -353,37 +354,41 @@ export class Segment {
         if (trims) while (start < end && isSpace(text[start]!)) start++;
         if (trims) while (start < end && isSpace(text[end - 1]!)) end--;
         if (start === end && !indexesEmpty) continue;
-        tag = latin1(text.subarray(start, end));
+        tag = textOfRange(text, start, end);
         if (!isCaseSensitive) tag = foldCase(tag);
         if (meter.spend(tag.length)) yield;
-        this.#occur(yield* this.#internChained(at, tag), row, 0);
+        if (!terms.hasRoom(tag.length)) yield* terms.makeRoom(tag.length);
+        this.#occur(this.#internChained(at, tag), row, 0);
         count++;
       }
     }
-    const spelling = stored === null || stored.length > SPELLING_BYTES_MAX ? null : latin1(stored);
+    const spelling =
+      stored === null || stored.length > SPELLING_BYTES_MAX
+        ? null
+        : textOfRange(stored, 0, stored.length);
     if (count === 1 && spelling === (this.definition.on === "JSON" ? `"${tag}"` : tag)) return;
     const isListed =
       spelling !== null &&
       ((this.#chains.get(SPELLING + at)?.count ?? 0) < SPELLINGS_MAX ||
         this.terms.find(SPELLING + at, stored!, spelling.length) !== NO_TERM);
-    const [kind, text] = isListed ? [SPELLING, spelling] : [UNLISTED, ""];
-    this.terms.addOccurrence(yield* this.#internChained(kind + at, text), row, 0);
+    const text = isListed ? spelling : "";
+    if (!terms.hasRoom(text.length)) yield* terms.makeRoom(text.length);
+    terms.addOccurrence(this.#internChained((isListed ? SPELLING : UNLISTED) + at, text), row, 0);
   }
 
-  *#internChained(kind: number, text: string): Steps<number> {
-    const term = yield* this.#intern(kind, text);
+  #internChained(kind: number, text: string): number {
+    const known = this.terms.count;
+    const term = this.#intern(kind, text);
+    if (this.terms.count === known) return term;
     const { count, last } = this.#chains.get(kind) ?? { count: 0, last: NO_TERM };
-    // Terms are numbered in ascending order.
-    if (term <= last) return term;
     this.terms.setLink(term, last);
     this.#chains.set(kind, { count: count + 1, last: term });
     return term;
   }
 
-  /** Returns a term, and leaves room for an occurrence. */
-  *#intern(kind: number, text: string): Steps<number> {
-    if (!this.terms.hasRoom(text.length)) yield* this.terms.makeRoom(text.length);
-    return this.terms.intern(kind, Buffer.from(text, "latin1"), text.length);
+  /** There must be room for the term. */
+  #intern(kind: number, text: string): number {
+    return this.terms.intern(kind, textBytes.set(text).bytes, text.length);
   }
 
   #occur(term: number, row: number, place: number): number {

@@ -3,6 +3,8 @@
 import { Buffer } from "node:buffer";
 import { compareBytes, equalBytes } from "../../base/bytes.ts";
 import type { Steps } from "../documents.ts";
+import { copyRange, textOfRange } from "../text-bytes.ts";
+import { frequentRowsMin } from "./occurrences.ts";
 import { copyInto } from "./stepwise.ts";
 
 // A term is the offset of these numbers in `#terms`. Its first occurrences follow its text.
@@ -24,8 +26,6 @@ const JUMP_BYTES = 5;
 const FIRST_SLICE_BYTES = OCCURRENCE_BYTES_MAX + JUMP_BYTES;
 const SLICE_BYTES_MAX = 512;
 const REHASHED_PER_STEP = 16_384;
-/** Up to this length, a loop copies faster than a native call. */
-const LOOP_BYTES_MAX = 64;
 
 export const NO_TERM = -1;
 
@@ -41,6 +41,9 @@ export class TermTable {
   /** The texts and occurrences. Growth replaces the buffer. */
   pool: Buffer = Buffer.alloc(0);
   count = 0;
+  /** The number of terms that have enough rows for a directory. */
+  frequentCount = 0;
+  readonly #frequentRowsMin = frequentRowsMin();
   /** The distance between successive terms, of which the first is 0. */
   readonly stride: number;
   readonly #firstSliceBytes: number;
@@ -114,12 +117,10 @@ export class TermTable {
     const hash = hashOf(kind, text, length);
     const found = this.find(kind, text, length, hash);
     if (found !== NO_TERM) return found;
-    const { pool } = this;
     const terms = this.#terms;
     const term = this.count++ * this.stride;
     const start = this.#poolEnd;
-    if (length > LOOP_BYTES_MAX) pool.set(text.subarray(0, length), start);
-    else for (let at = 0; at < length; at++) pool[start + at] = text[at]!;
+    copyRange(text, 0, this.pool, start, length);
     this.#poolEnd += length + this.#firstSliceBytes;
     terms[term + TEXT_AT] = start;
     terms[term + LENGTH] = length;
@@ -141,7 +142,7 @@ export class TermTable {
     const distance = row - terms[term + LAST_ROW]!;
     if (distance > 0 || terms[term + ROWS] === 0) {
       terms[term + LAST_ROW] = row;
-      terms[term + ROWS]!++;
+      if (++terms[term + ROWS]! === this.#frequentRowsMin) this.frequentCount++;
       terms[term + REPEATS] = 0;
     }
     const repeats = ++terms[term + REPEATS]!;
@@ -182,7 +183,7 @@ export class TermTable {
   }
 
   textOf(term: number): string {
-    return this.pool.toString("latin1", this.startOf(term), this.endOf(term));
+    return textOfRange(this.pool, this.startOf(term), this.endOf(term));
   }
 
   /** Returns a number that the table's owner stores with a term. It starts as `NO_TERM`. */

@@ -41,7 +41,7 @@ const SQUARES_MAX = 1e150;
 const LENGTH_MIN = 1e-150;
 const LENGTH_MAX = 1e150;
 /** All of these are exact. */
-const POWERS_OF_TEN = Array.from({ length: 23 }, (_, power) => Number(`1e${power}`));
+const POWERS_OF_TEN = Float64Array.from({ length: 23 }, (_, power) => Number(`1e${power}`));
 /** Bounds the relative error of a number whose digits were added up in a double. */
 const DIGITS_ERROR = 1e-14;
 const [COMMA, MINUS, POINT, ZERO] = [0x2c, 0x2d, 0x2e, 0x30];
@@ -84,33 +84,50 @@ export function vectorOfBytes(field: VectorField, bytes: Uint8Array): Vector | n
   return vector;
 }
 
+/** Returns the number that four little-endian characters spell, or -1 if one is not a digit. */
+function fourDigits(characters: number): number {
+  const digits = characters ^ 0x3030_3030;
+  if (((digits | (digits + 0x0606_0606)) & 0xf0f0_f0f0) !== 0) return -1;
+  const pairs = (Math.imul(digits, 10) + (digits >>> 8)) & 0x00ff_00ff;
+  return (pairs & 0xff) * 100 + (pairs >>> 16);
+}
+
 /** Has the results of `JSON.parse`, which takes several times as long. The text must be compact. */
 function vectorOfJson(field: VectorField, text: Uint8Array): Vector | null {
   if (text[0] !== 0x5b) return null;
   const type = ELEMENT_TYPES[field.vectorType];
   const vector = emptyVector(field);
   const end = text.length - 1;
+  const view = viewOf(text);
+  const isSingle = field.vectorType === "FLOAT32";
   let whole: string | undefined;
   let at = 0;
   for (let count = 0; count < vector.length; count++) {
     const start = ++at;
     if (start >= end) return null;
-    const isNegative = text[at] === MINUS;
-    if (isNegative) at++;
+    // A branch on the sign would be mispredicted.
+    const signs = Number(text[at] === MINUS);
+    at += signs;
     let digits = 0;
     let point = 0;
     for (; ; at++) {
       const digit = text[at]! - ZERO;
       if (digit >= 0 && digit <= 9) digits = digits * 10 + digit;
-      else if (digit === POINT - ZERO) point = at + 1;
-      else break;
+      else if (digit !== POINT - ZERO) break;
+      else {
+        for (point = at + 1; at + 4 < end; at += 4) {
+          const four = fourDigits(view.getInt32(at + 1, true));
+          if (four < 0) break;
+          digits = digits * 10_000 + four;
+        }
+      }
     }
     if (at === start) return null;
     const decimals = point === 0 ? 0 : at - point;
     const isPlain = at - start < POWERS_OF_TEN.length + 2 && (at === end || text[at] === COMMA);
-    const near = isPlain ? (isNegative ? -digits : digits) / POWERS_OF_TEN[decimals]! : NaN;
+    const near = isPlain ? (digits * (1 - 2 * signs)) / POWERS_OF_TEN[decimals]! : NaN;
     const error = digits < Number.MAX_SAFE_INTEGER ? 0 : near * DIGITS_ERROR;
-    let value = type.round(near - error);
+    let value = isSingle ? Math.fround(near - error) : type.round(near - error);
     if (!isPlain || (error !== 0 && value !== type.round(near + error))) {
       while (at < end && text[at] !== COMMA) at++;
       value = type.round(Number((whole ??= latin1(text)).slice(start, at)));

@@ -1365,6 +1365,7 @@ export interface NodeHeartbeat {
   readonly heardClockSteps: number;
   readonly smallWriteBytes: number;
   readonly isDeclining: boolean;
+  readonly abandonedIndexes: number;
 }
 
 /** Decodes `NodeHeartbeat`. Missing fields are zero, empty or undefined. */
@@ -1400,6 +1401,7 @@ export function readNodeHeartbeat(pbf: PbfReader, end?: number): NodeHeartbeat {
     heardClockSteps: 0,
     smallWriteBytes: 0,
     isDeclining: false,
+    abandonedIndexes: 0,
   };
   let field: number;
   while ((field = pbf.nextField(end))) {
@@ -1433,6 +1435,7 @@ export function readNodeHeartbeat(pbf: PbfReader, end?: number): NodeHeartbeat {
     else if (field === 33) obj.heardClockSteps = pbf.readVarint();
     else if (field === 34) obj.smallWriteBytes = pbf.readVarint();
     else if (field === 35) obj.isDeclining = pbf.readBoolean();
+    else if (field === 36) obj.abandonedIndexes = pbf.readVarint();
   }
   return obj;
 }
@@ -1469,6 +1472,7 @@ export function writeNodeHeartbeat(obj: NodeHeartbeat, pbf: PbfWriter): void {
   if (obj.heardClockSteps) pbf.writeVarintField(33, obj.heardClockSteps);
   if (obj.smallWriteBytes) pbf.writeVarintField(34, obj.smallWriteBytes);
   if (obj.isDeclining) pbf.writeBooleanField(35, obj.isDeclining);
+  if (obj.abandonedIndexes) pbf.writeVarintField(36, obj.abandonedIndexes);
 }
 
 /** `NodeHealth` in proto/kvorum.proto. */

@@ -248,6 +248,7 @@ export const messagesByKind: {
     sentinelPort: fc.nat(65_535),
     defersSyncs: fc.boolean(),
     isIndexing: fc.boolean(),
+    abandonedIndexes: fc.nat(),
     logSpaceBytes: fc.nat(),
     smallWriteBytes: fc.nat(),
     isDeclining: fc.boolean(),

@@ -284,7 +284,7 @@ export class LeaderBalancer {
       const transferTargets = replica.conf.voters.filter((node) => {
         const progress = node === replica.nodeId ? null : replica.progressOf(node);
         if (!progress || late.has(node) || !hasCaughtUp(progress, replica.lastIndex)) return false;
-        return sickness.canLead(node) && (this.#isDrained || !heartbeats.isIndexing(node));
+        return sickness.canLead(node) && (this.#isDrained || !heartbeats.lacksIndexes(node));
       });
       yield { shard, transferTargets };
     }

@@ -160,7 +160,7 @@ export class ShardMembers {
           .map(({ nodeId }) => nodeId),
       ),
       sick: new Set(others.filter((id) => this.#deps.sickness.isUnfit(id))),
-      indexing: new Set(others.filter((id) => this.#deps.heartbeats.isIndexing(id))),
+      indexing: new Set(others.filter((id) => this.#deps.heartbeats.lacksIndexes(id))),
       replaced: new Set(),
       isUnreplicated: this.#deps.shards.plan.copies === 1,
       failureDomainOf: this.#deps.members.failureDomainOf,

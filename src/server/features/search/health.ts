@@ -51,7 +51,7 @@ export class IndexHealth implements FeaturePart, IndexHealthService {
     const percent = Math.floor(100 * Math.min(...samples.map(({ progress }) => progress)));
     const count = new Set(unbuilt.map(([, index]) => index)).size;
     const { heartbeats, sickness } = this.node!;
-    const isReady = (id: number): boolean => sickness.canLead(id) && !heartbeats.isIndexing(id);
+    const isReady = (id: number): boolean => sickness.canLead(id) && !heartbeats.lacksIndexes(id);
     const hasStandIn = unbuilt.some(([{ replica }]) => replica.conf.voters.some(isReady));
     return { count, percent, isBehind: isRebuilding && hasStandIn };
   }
