@@ -7,6 +7,7 @@ import { memoryLimit } from "../platform/system/control-groups.ts";
 import { usableCores } from "../platform/system/cores.ts";
 import { isOutOfDescriptors } from "../platform/system/descriptors.ts";
 import { nodeScheduler } from "../platform/system/node-scheduler.ts";
+import { untouchedKernelBytes } from "../search/vectors/kernel.ts";
 import type { ProcessView } from "../server/node-view.ts";
 
 /** The sampling interval of the event loop delay monitor. */
@@ -186,7 +187,7 @@ export class ProcessMeter {
       rssPeakBytes: this.#rssPeakBytes,
       heapUsedBytes: memory.heapUsed,
       heapTotalBytes: memory.heapTotal,
-      externalBytes: memory.external,
+      externalBytes: Math.max(memory.arrayBuffers, memory.external - untouchedKernelBytes()),
       systemBytes: this.#systemBytes,
       cpuUserSeconds: cpu.user / 1e6,
       cpuSystemSeconds: cpu.system / 1e6,

@@ -36,10 +36,14 @@ export function countBits(bits: number): number {
   return Math.imul((nibbles + (nibbles >>> 4)) & 0x0f0f_0f0f, 0x0101_0101) >>> 24;
 }
 
-/** Returns the size of a set. */
-export function countRows(set: RowSet): number {
+/** Returns the size of a set, or of its 32-bit words from that of `first` to that of `last`. */
+export function countRows(set: RowSet, first = 0, last = 0x7fff_ffff): number {
+  const end = Math.min(set.length, (last >> 5) + 1);
   let count = 0;
-  for (let at = 0; at < set.length; at++) if (set[at] !== 0) count += countBits(set[at]!);
+  for (let at = first >> 5; at < end; at++) {
+    const bits = set[at]! | 0;
+    if (bits !== 0) count += bits === -1 ? 32 : countBits(bits);
+  }
   return count;
 }
 

@@ -2,13 +2,13 @@
 // docs/internals/search.md derives the bounds.
 import type { VectorField } from "../definition.ts";
 import { sharedKernel, WINDOW_BYTES } from "./kernel.ts";
-import { prefetch, selectedEntries, selectedFloors } from "./selection.ts";
 import {
   CODE_MAX,
   ERROR,
   LENGTH,
   MEASURES,
   quantize,
+  rowOf,
   STEP,
   strideOf,
   type VectorBlock,
@@ -18,11 +18,14 @@ import type { Vector } from "./vector-values.ts";
 /** Covers the relative rounding errors here and in `distanceOf`, which are below 1e-11. */
 const SLACK = 1e-9;
 
+/** Keeps the compiler from removing the loads of `prefetch`. */
+const touched = new Float64Array(1);
+
 /** Receives the rows that a scan cannot rule out. */
 export interface BoundsSink {
   /** Distances above this are of no interest. */
   readonly limit: number;
-  add(row: number, lower: number, upper: number): void;
+  add(row: number, lower: number, upper: number, floor: number): void;
 }
 
 /** A query, rounded to 16 bits per dimension. */
@@ -38,72 +41,74 @@ export class DistanceBounds {
     quantize(vector, max, { codes: this.#codes, measures: this.#measures }, 0);
   }
 
-  /**
-   * Reports those of the `count` selected vectors whose distances may be within the sink's limit.
-   * With `hasFloors`, it reports the bounds of their ranks.
-   */
-  scan(block: VectorBlock, count: number, hasFloors: boolean, sink: BoundsSink): void {
-    const batch = Math.floor(WINDOW_BYTES / this.#codes.length);
-    if (2 * count < block.count) {
-      prefetch(block.codes, this.#codes.length, count);
-      prefetch(block.measures, MEASURES, count);
-    }
+  /** Reports those of the `count` selected vectors whose distances may be within the limit. */
+  scan(block: VectorBlock, count: number, sink: BoundsSink): void {
+    const kernel = sharedKernel();
+    const stride = this.#codes.length;
+    const batch = Math.floor(WINDOW_BYTES / stride);
+    const { selected } = kernel;
+    if (2 * count < block.count)
+      for (let at = 0; at < count; at++) this.prefetch(block, selected[at]!);
     for (let from = 0; from < count; from += batch) {
-      this.#multiply(block, from, Math.min(count, from + batch));
-      this.#report(block, from, Math.min(count, from + batch), hasFloors, sink);
+      const to = Math.min(count, from + batch);
+      for (let start = from, end = from + 1; start < to; start = end++) {
+        const first = selected[start]!;
+        while (end < to && selected[end] === first + end - start) end++;
+        const run = block.codes.subarray(first * stride, (first + end - start) * stride);
+        kernel.window.set(run, (start - from) * stride);
+      }
+      kernel.multiply(this.#codes, to - from);
+      for (let at = from; at < to; at++)
+        this.#report(block, selected[at]!, kernel.products[at - from]!, -Infinity, sink);
     }
   }
 
-  #multiply({ codes }: VectorBlock, from: number, to: number): void {
-    const stride = this.#codes.length;
+  /** Loads a vector into the cache. The misses of several calls overlap, unlike those of copies. */
+  prefetch({ codes, measures }: VectorBlock, entry: number): void {
+    const end = (entry + 1) * this.#codes.length;
+    let sum = codes[end - 1]!;
+    for (let at = end - this.#codes.length; at < end; at += 64) sum ^= codes[at]!;
+    touched[0] = sum + measures[entry * MEASURES + ERROR]!;
+  }
+
+  /** Reports the bounds of the rank of one vector, if its distance may be within the limit. */
+  refine(block: VectorBlock, entry: number, floor: number, sink: BoundsSink): void {
     const kernel = sharedKernel();
-    for (let start = from, end = from + 1; start < to; start = end++) {
-      const first = selectedEntries[start]!;
-      while (end < to && selectedEntries[end] === first + end - start) end++;
-      const run = codes.subarray(first * stride, (first + end - start) * stride);
-      kernel.window.set(run, (start - from) * stride);
-    }
-    kernel.query.set(this.#codes);
-    kernel.multiply(to - from, stride);
+    const stride = this.#codes.length;
+    kernel.window.set(block.codes.subarray(entry * stride, (entry + 1) * stride));
+    kernel.multiply(this.#codes, 1);
+    this.#report(block, entry, kernel.products[0]!, floor, sink);
   }
 
   #report(
     block: VectorBlock,
-    from: number,
-    to: number,
-    hasFloors: boolean,
+    entry: number,
+    product: number,
+    floor: number,
     sink: BoundsSink,
   ): void {
-    const products = sharedKernel().results;
-    const { rows, measures } = block;
-    const metric = this.#metric;
+    const { measures } = block;
     const step = this.#measures[STEP]!;
     const error = this.#measures[ERROR]!;
-    const length = this.#measures[LENGTH]!;
+    let middle = product * step * measures[entry * MEASURES + STEP]!;
     // The cosine with a zero query is exactly 0.
-    const errorFactor = step === 0 ? 0 : 1 + error;
-    const errorBase = step === 0 ? 0 : error + SLACK;
-    for (let at = from; at < to; at++) {
-      const entry = selectedEntries[at]!;
-      let middle = products[at - from]! * step * measures[entry * MEASURES + STEP]!;
-      let margin = measures[entry * MEASURES + ERROR]! * errorFactor + errorBase;
-      let base = 1;
-      if (metric !== "COSINE") {
-        const other = measures[entry * MEASURES + LENGTH]!;
-        middle *= length * other;
-        margin *= length * other;
-        if (metric === "L2") {
-          base = length * length + other * other;
-          middle *= 2;
-          margin = 2 * margin + base * SLACK;
-        }
+    let margin = step === 0 ? 0 : measures[entry * MEASURES + ERROR]! * (1 + error) + error + SLACK;
+    let base = 1;
+    if (this.#metric !== "COSINE") {
+      const length = this.#measures[LENGTH]!;
+      const other = measures[entry * MEASURES + LENGTH]!;
+      middle *= length * other;
+      margin *= length * other;
+      if (this.#metric === "L2") {
+        base = length * length + other * other;
+        middle *= 2;
+        margin = 2 * margin + base * SLACK;
       }
-      const lower = base - (middle + margin);
-      if (lower > sink.limit) continue;
-      const floor = hasFloors ? selectedFloors[at]! : -Infinity;
-      if (Number.isNaN(lower)) sink.add(rows[entry]!, floor, Infinity);
-      else
-        sink.add(rows[entry]!, Math.max(floor, lower), Math.max(floor, base - (middle - margin)));
     }
+    const lower = base - (middle + margin);
+    if (lower > sink.limit) return;
+    const upper = base - (middle - margin);
+    if (Number.isNaN(lower)) sink.add(rowOf(block, entry), floor, Infinity, floor);
+    else sink.add(rowOf(block, entry), Math.max(floor, lower), Math.max(floor, upper), floor);
   }
 }

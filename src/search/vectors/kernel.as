@@ -50,23 +50,47 @@ export function pack(floats: usize, out: usize): void {
   }
 }
 
-@inline
-function differing(a: usize, b: usize): u64 {
-  const low = popcnt(load<u64>(a) ^ load<u64>(b)) + popcnt(load<u64>(a, 8) ^ load<u64>(b, 8));
-  return low + popcnt(load<u64>(a, 16) ^ load<u64>(b, 16)) + popcnt(load<u64>(a, 24) ^ load<u64>(b, 24));
-}
-
 /**
- * Stores `position << 16 | bits` for each of `count` sketches that differs from the query's in at
- * most `bitsMax` bits. Returns their number.
+ * Compares the sketches at `count` listed positions with a probe, which is a sketch followed by
+ * three planes with the bits of its weights. Stores `position << 22 | bits << 12 | weight` for each
+ * sketch whose differing bits are within both limits. Returns their number.
  */
-export function compare(query: usize, at: usize, count: u32, bitsMax: u32, out: usize): usize {
+export function compare(
+  probe: usize, sketches: usize, list: usize, count: u32, bitsMax: u32, weightMax: u32, out: usize,
+): usize {
+  const p0 = v128.load(probe), p1 = v128.load(probe, 16);
+  const p2 = v128.load(probe, 32), p3 = v128.load(probe, 48);
+  // Without a branch on the sketches, their cache misses overlap.
+  let end = out;
+  for (const listEnd = list + 2 * count; list < listEnd; list += 2) {
+    const position = <u32>load<u16>(list);
+    const at = sketches + (position << 6);
+    const low = ones(v128.xor(v128.load(at), p0)) + ones(v128.xor(v128.load(at, 16), p1));
+    const high = ones(v128.xor(v128.load(at, 32), p2)) + ones(v128.xor(v128.load(at, 48), p3));
+    store<u32>(end, (position << 22) | ((low + high) << 12));
+    end += <usize>(low + high <= bitsMax) << 2;
+  }
   let to = out;
-  for (let position: u32 = 0; position < count; position++, at += 64) {
-    const bits = <u32>(differing(at, query) + differing(at + 32, query + 32));
-    if (bits > bitsMax) continue;
-    store<u32>(to, (position << 16) | bits);
-    to += 4;
+  for (let from = out; from < end; from += 4) {
+    const match = load<u32>(from);
+    const at = sketches + ((match >> 22) << 6);
+    const low = weigh(at, probe) + weigh(at + 16, probe + 16);
+    const weight = low + weigh(at + 32, probe + 32) + weigh(at + 48, probe + 48);
+    store<u32>(to, match | weight);
+    to += <usize>(weight <= weightMax) << 2;
   }
   return (to - out) / 4;
+}
+
+@inline
+function ones(bits: v128): u32 {
+  return <u32>(popcnt(i64x2.extract_lane(bits, 0)) + popcnt(i64x2.extract_lane(bits, 1)));
+}
+
+@inline
+function weigh(at: usize, probe: usize): u32 {
+  const differing = v128.xor(v128.load(at), v128.load(probe));
+  const low = ones(v128.and(differing, v128.load(probe, 64)));
+  const middle = ones(v128.and(differing, v128.load(probe, 128)));
+  return low + 2 * middle + 4 * ones(v128.and(differing, v128.load(probe, 192)));
 }

@@ -1,19 +1,24 @@
 // Ranks vectors with the help of their sketches, whose differing bits estimate an angle. A rank
 // depends only on the vector and the query. See docs/internals/search.md.
 import type { VectorField } from "../definition.ts";
-import { countBits, type RowSet } from "../index/row-sets.ts";
-import { SKETCH_BITS, SKETCH_WORDS, sharedKernel } from "./kernel.ts";
-import { isWanted, prefetch, selectedEntries, selectedFloors, selectRows } from "./selection.ts";
-import { hasSketches, LENGTH, MEASURES, sketchOf, type VectorBlock } from "./vector-column.ts";
+import { countRows, type RowSet } from "../index/row-sets.ts";
+import { type Probe, rotatedSizeOf, SKETCH_BITS, sharedKernel } from "./kernel.ts";
+import { isWanted, selectRows } from "./selection.ts";
+import {
+  hasSketches,
+  LENGTH,
+  MEASURES,
+  rotatable,
+  rowOf,
+  type VectorBlock,
+} from "./vector-column.ts";
 import { lengthOf, type Vector } from "./vector-values.ts";
 
 const EFFORT_DEFAULT = 10;
 const EFFORT_EXACT = 1_000;
-/** If less than this share of a block is wanted, copying only those sketches is faster. */
-const SPARSE_SHARE = 1 / 24;
 /** Covers the rounding errors of a Euclidean floor, relative to the squared lengths. */
 const SLACK = 1e-9;
-const tables = new Map<number, Float64Array>();
+const tables = new Map<string, Ceilings>();
 
 /**
  * Returns the standard deviations by which a sketch may overestimate an angle without affecting a
@@ -24,94 +29,109 @@ const tables = new Map<number, Float64Array>();
 export function marginOf(field: VectorField, vector: Vector, effort?: number): number | null {
   const wanted = effort ?? field.tuning["EF_RUNTIME"] ?? EFFORT_DEFAULT;
   if (!hasSketches(field) || wanted >= EFFORT_EXACT || !(lengthOf(vector) > 0)) return null;
-  return 1.5 + 0.25 * (31 - Math.clz32(Math.max(1, wanted / EFFORT_DEFAULT)));
+  return 1.75 + 0.25 * (31 - Math.clz32(Math.max(1, wanted / EFFORT_DEFAULT)));
 }
 
-/** Returns the greatest plausible cosine for each number of differing bits. */
-function ceilingsOf(margin: number): Float64Array {
-  const w = (margin * margin) / SKETCH_BITS;
-  const ceilingOf = (bits: number): number => {
-    // This is the lower end of Wilson's interval for the share of differing bits.
-    const p = bits / SKETCH_BITS;
-    const angle = (Math.PI * (p + w / 2 - Math.sqrt(w * p * (1 - p) + (w * w) / 4))) / (1 + w);
-    // `Math.cos` can differ between versions of Node.js.
-    let cosine = 1;
-    for (let n = 30; n > 0; n -= 2) cosine = 1 - (cosine * angle * angle) / (n * (n - 1));
-    return cosine;
+/** The greatest plausible cosines, by the differing 512ths of the bits and of the weight. */
+interface Ceilings {
+  readonly byBits: Float64Array;
+  readonly byWeight: Float64Array;
+}
+
+function ceilingsOf(margin: number, size: number): Ceilings {
+  const name = `${margin} ${size}`;
+  const tabulate = (ceilingOf: (share: number) => number): Float64Array =>
+    new Float64Array(SKETCH_BITS + 1).map((_, at) => ceilingOf(at / SKETCH_BITS));
+  const ceilings = tables.get(name) ?? {
+    byBits: tabulate((share) => ceilingByBits(share, margin)),
+    byWeight: tabulate((share) => ceilingByWeight(share, margin, size)),
   };
-  let table = tables.get(margin);
-  table ??= new Float64Array(SKETCH_BITS + 1).map((_, bits) => ceilingOf(bits));
-  tables.set(margin, table);
-  return table;
+  tables.set(name, ceilings);
+  return ceilings;
+}
+
+/** The share of differing bits estimates the angle. This uses the end of Wilson's interval. */
+function ceilingByBits(p: number, margin: number): number {
+  const w = (margin * margin) / SKETCH_BITS;
+  const angle = (Math.PI * (p + w / 2 - Math.sqrt(w * p * (1 - p) + (w * w) / 4))) / (1 + w);
+  // `Math.cos` can differ between versions of Node.js.
+  let cosine = 1;
+  for (let n = 30; n > 0; n -= 2) cosine = 1 - (cosine * angle * angle) / (n * (n - 1));
+  return cosine;
+}
+
+/** The differing share of the weight estimates half of the cosine distance. */
+function ceilingByWeight(share: number, margin: number, size: number): number {
+  let ceiling = 1;
+  for (let step = 1; step > 1e-6; step /= 2) {
+    const cosine = ceiling - step;
+    const sine = Math.sqrt(1 - cosine * cosine);
+    const variance = sine * sine * sine * (Math.PI / 2 / SKETCH_BITS - sine / size);
+    if (cosine - margin * Math.sqrt(variance) > 1 - 2 * share) ceiling = cosine;
+  }
+  return ceiling;
+}
+
+/** Receives the vectors that their sketches cannot rule out. */
+export interface FloorSink {
+  /** Floors above this are of no interest. */
+  readonly limit: number;
+  /** A vector is likely if its estimated distance is within the limit. */
+  offer(block: VectorBlock, entry: number, floor: number, isLikely: boolean): void;
 }
 
 /** The sketch of a query. A vector's *floor* is its distance at the greatest plausible cosine. */
 export class SketchProbe {
   readonly #metric: VectorField["metric"];
   readonly #length: number;
-  readonly #sketch: Int32Array;
-  readonly #ceilings: Float64Array;
-  readonly #estimates = ceilingsOf(0);
+  readonly #probe: Probe;
+  readonly #ceilings: Ceilings;
 
   constructor(field: VectorField, vector: Vector, margin: number) {
     this.#metric = field.metric;
     this.#length = lengthOf(vector);
-    this.#sketch = sketchOf(vector, this.#length).slice();
-    this.#ceilings = ceilingsOf(margin);
+    this.#probe = sharedKernel().probeOf(rotatable(vector, this.#length));
+    this.#ceilings = ceilingsOf(margin, rotatedSizeOf(field.dimensions));
   }
 
   /** Returns the greater of a vector's distance and its floor. */
   rankOf(vector: Vector, distance: number): number {
-    const length = lengthOf(vector);
-    const sketch = sketchOf(vector, length);
-    let bits = 0;
-    for (let at = 0; at < SKETCH_WORDS; at++) bits += countBits(sketch[at]! ^ this.#sketch[at]!);
-    return Math.max(distance, this.#distanceAt(this.#ceilings[bits]!, length));
-  }
-
-  /** Returns `entry << 16 | bits` for the wanted vectors whose floors may be within the limit. */
-  compare(block: VectorBlock, wanted: RowSet, limit: number): number[] {
     const kernel = sharedKernel();
-    const { words, results } = kernel;
-    const { rows, sketches } = block;
-    const end = Math.min(wanted.length, (rows[block.count - 1]! >>> 5) + 1);
-    let wantedRows = 0;
-    for (let at = rows[0]! >>> 5; at < end; at++) wantedRows += countBits(wanted[at]!);
-    const isSparse = wantedRows < block.count * SPARSE_SHARE;
-    const count = isSparse ? selectRows(block, wanted) : block.count;
-    if (isSparse) gather(sketches, count, words);
-    else words.set(sketches);
-    kernel.sketch.set(this.#sketch);
-    const found: number[] = [];
-    for (let at = 0, all = kernel.compare(count, this.#bitsMax(block, limit)); at < all; at++) {
-      const result = results[at]!;
-      if (isSparse) found.push((selectedEntries[result >>> 16]! << 16) | (result & 0xffff));
-      else if (isWanted(wanted, rows[result >>> 16]!)) found.push(result);
-    }
-    return found;
+    const length = lengthOf(vector);
+    const sketch = kernel.sketchOf(rotatable(vector, length));
+    kernel.compare(this.#probe, sketch, kernel.all, 1, SKETCH_BITS, this.#probe.weight);
+    return Math.max(distance, this.#floorOf(kernel.matches[0]!, length));
   }
 
-  /**
-   * Moves the vectors whose floors are within the limit from `found` to the selection, and returns
-   * their number. With `onlyLikely`, those whose estimates exceed the limit stay in `found`.
-   */
-  select({ measures }: VectorBlock, found: number[], limit: number, onlyLikely: boolean): number {
-    const needsLength = this.#metric !== "COSINE";
-    let selected = 0;
-    let left = 0;
-    for (const each of found) {
-      const length = needsLength ? measures[(each >>> 16) * MEASURES + LENGTH]! : 1;
-      const floor = this.#distanceAt(this.#ceilings[each & 0xffff]!, length);
-      if (floor > limit) continue;
-      if (onlyLikely && this.#distanceAt(this.#estimates[each & 0xffff]!, length) > limit) {
-        found[left++] = each;
-      } else {
-        selectedFloors[selected] = floor;
-        selectedEntries[selected++] = each >>> 16;
-      }
+  /** Offers the wanted vectors whose floors are within the limit. */
+  scan(block: VectorBlock, wanted: RowSet, sink: FloorSink): void {
+    const kernel = sharedKernel();
+    const { sketches, measures } = block;
+    const isDense =
+      4 * countRows(wanted, block.firstRow, rowOf(block, block.count - 1)) > 3 * block.count;
+    const count = isDense ? block.count : selectRows(block, wanted);
+    if (count === 0) return;
+    const { weight } = this.#probe;
+    const bitsMax = this.#lastWithin(this.#ceilings.byBits, block, sink.limit);
+    const shareMax = this.#lastWithin(this.#ceilings.byWeight, block, sink.limit);
+    const weightMax = Math.ceil(((shareMax + 1) * weight) / SKETCH_BITS);
+    const list = isDense ? kernel.all : kernel.selected;
+    const found = kernel.compare(this.#probe, sketches, list, count, bitsMax, weightMax);
+    for (let at = 0; at < found; at++) {
+      const match = kernel.matches[at]!;
+      const entry = match >>> 22;
+      const length = this.#metric === "COSINE" ? 1 : measures[entry * MEASURES + LENGTH]!;
+      const floor = this.#floorOf(match, length);
+      if (floor > sink.limit || (isDense && !isWanted(wanted, rowOf(block, entry)))) continue;
+      const estimate = this.#distanceAt(1 - (2 * (match & 0xfff)) / weight, length);
+      sink.offer(block, entry, floor, estimate <= sink.limit);
     }
-    found.length = left;
-    return selected;
+  }
+
+  #floorOf(match: number, length: number): number {
+    const { byBits, byWeight } = this.#ceilings;
+    const share = (((match & 0xfff) * SKETCH_BITS) / this.#probe.weight) | 0;
+    return this.#distanceAt(Math.min(byBits[(match >> 12) & 0x3ff]!, byWeight[share]!), length);
   }
 
   /** A vector without a usable length has no floor. */
@@ -123,30 +143,20 @@ export class SketchProbe {
     return this.#metric === "IP" ? 1 - product : own * own + length * length - 2 * product;
   }
 
-  /** Returns a number of bits beyond which all floors of a block exceed the limit. */
-  #bitsMax({ shortest, longest }: VectorBlock, limit: number): number {
+  /** Returns a position in a table beyond which all floors of a block exceed the limit. */
+  #lastWithin(ceilings: Float64Array, { shortest, longest }: VectorBlock, limit: number): number {
     const own = this.#length;
     const isL2 = this.#metric === "L2";
     const safeLimit = isL2 ? limit + SLACK * (own * own + longest * longest) : limit;
     let low = 0;
     for (let high = SKETCH_BITS; low < high;) {
       const middle = (low + high + 1) >> 1;
-      const cosine = this.#ceilings[middle]!;
+      const cosine = ceilings[middle]!;
       const ideal = isL2 ? cosine * own : cosine < 0 ? shortest : longest;
       const length = Math.max(shortest, Math.min(longest, ideal));
       if (this.#distanceAt(cosine, length) > safeLimit) high = middle - 1;
       else low = middle;
     }
     return low;
-  }
-}
-
-/** Copies the selected sketches. */
-function gather(sketches: Int32Array, count: number, words: Int32Array): void {
-  prefetch(sketches, SKETCH_WORDS, count);
-  for (let at = 0; at < count; at++) {
-    const from = selectedEntries[at]! * SKETCH_WORDS;
-    for (let word = 0; word < SKETCH_WORDS; word++)
-      words[at * SKETCH_WORDS + word] = sketches[from + word]!;
   }
 }

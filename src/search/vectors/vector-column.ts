@@ -16,16 +16,16 @@ export const MEASURES = 3;
 /** A scan does not pause within a block. */
 const BLOCK_BYTES_MAX = 2 * 1024 * 1024;
 const BLOCK_OVERHEAD_BYTES = 800;
+const NO_SKETCHES = new Int32Array(0);
 
 /** Whether a field has sketches. They pay only if they are smaller than the rounded vectors. */
 export function hasSketches({ algorithm, dimensions }: VectorField): boolean {
   return algorithm === "HNSW" && dimensions > 4 * SKETCH_WORDS;
 }
 
-/** Returns the sketch of a vector, which is valid until the kernel is used again. */
-export function sketchOf(vector: Vector, length: number): Int32Array {
-  // The kernel computes with 32-bit floats.
-  return sharedKernel().sketchOf(length > 1e-20 && length < 1e20 ? vector : scaledToOne(vector));
+/** Returns a vector with the same direction that the kernel's 32-bit floats can rotate. */
+export function rotatable(vector: Vector, length: number): Vector {
+  return length > 1e-20 && length < 1e20 ? vector : scaledToOne(vector);
 }
 
 /** Rounds a vector to integers of at most `max`, and stores them and its measures as `entry`. */
@@ -62,6 +62,7 @@ export function strideOf(dimensions: number): number {
 export interface VectorBlock {
   count: number;
   readonly rows: Uint32Array;
+  firstRow: number;
   readonly codes: Int8Array;
   readonly measures: Float64Array;
   readonly sketches: Int32Array;
@@ -72,9 +73,16 @@ export interface VectorBlock {
   longest: number;
 }
 
+/** Returns the row of a vector, usually without a cache miss. */
+export function rowOf({ isRegular, firstRow, rows }: VectorBlock, entry: number): number {
+  return isRegular ? firstRow + entry : rows[entry]!;
+}
+
 /** Only the last block ever changes, and it keeps its vectors, so a scan can pause. */
 export class VectorColumn {
   readonly blocks: VectorBlock[] = [];
+  /** Whether a row has several vectors. */
+  hasRepeatedRows = false;
   readonly #stride: number;
   readonly #sketchWords: number;
   readonly #blockVectors: number;
@@ -94,6 +102,7 @@ export class VectorColumn {
   /** Rows must not decrease. A row can have several vectors. */
   append(row: number, vector: Vector): void {
     let block = this.blocks.at(-1);
+    this.hasRepeatedRows ||= block?.rows[block.count - 1] === row;
     if (block === undefined || block.count === this.#blockVectors) {
       block = this.#addBlock(block === undefined ? 1 : this.#blockVectors);
     } else if (block.count === block.rows.length) {
@@ -103,9 +112,12 @@ export class VectorColumn {
     const length = block.measures[block.count * MEASURES + LENGTH]!;
     block.shortest = Math.min(block.shortest, length);
     block.longest = Math.max(block.longest, length);
-    if (this.#sketchWords > 0)
-      block.sketches.set(sketchOf(vector, length), block.count * SKETCH_WORDS);
-    block.isRegular &&= block.count === 0 || row === block.rows[0]! + block.count;
+    if (this.#sketchWords > 0) {
+      const sketch = sharedKernel().sketchOf(rotatable(vector, length));
+      block.sketches.set(sketch, block.count * SKETCH_WORDS);
+    }
+    if (block.count === 0) block.firstRow = row;
+    block.isRegular &&= row === block.firstRow + block.count;
     block.rows[block.count++] = row;
   }
 
@@ -119,9 +131,10 @@ export class VectorColumn {
     const block = {
       count: 0,
       rows: new Uint32Array(capacity),
+      firstRow: 0,
       codes: new Int8Array(capacity * this.#stride),
       measures: new Float64Array(capacity * MEASURES),
-      sketches: new Int32Array(capacity * this.#sketchWords),
+      sketches: this.#sketchWords > 0 ? sharedKernel().allocateSketches(capacity) : NO_SKETCHES,
       isRegular: true,
       shortest: Infinity,
       longest: 0,

@@ -193,8 +193,8 @@ describe.each(METRICS)("%s", (metric) => {
     for (let count = 0; count < 10; count++) {
       const query = next();
       const exact = new Set(collection.nearest(query, 20).map(({ key }) => key));
-      const answers = [1.5, 3].map((margin) => collection.nearest(query, 20, margin));
-      expect(answers[0]).toEqual(collection.plainScan(query, 1.5).slice(0, 20));
+      const answers = [1.75, 3].map((margin) => collection.nearest(query, 20, margin));
+      expect(answers[0]).toEqual(collection.plainScan(query, 1.75).slice(0, 20));
       for (const at of [0, 1])
         found[at]! += answers[at]!.filter(({ key }) => exact.has(key)).length;
     }
@@ -256,9 +256,11 @@ test("the kernel computes the same products without SIMD", () => {
   const [simd, plain] = [true, false].map((allowsSimd) => {
     const [kernel, dice] = [new Kernel(allowsSimd), new Dice(1)];
     kernel.window.set(Array.from({ length: 48 * 20 }, () => dice.signed() * 127));
-    kernel.query.set(Array.from({ length: 48 }, () => dice.signed() * 32_767));
-    kernel.multiply(20, 48);
-    return Array.from(kernel.results.subarray(0, 20));
+    kernel.multiply(
+      Int16Array.from({ length: 48 }, () => dice.signed() * 32_767),
+      20,
+    );
+    return Array.from(kernel.products.subarray(0, 20));
   });
   expect(simd).toEqual(plain);
   expect(simd).not.toContain(0);
@@ -267,14 +269,20 @@ test("the kernel computes the same products without SIMD", () => {
 test.each([65, 512, 1_536])("sketches of %i dimensions are the same without SIMD", (size) => {
   const [simd, plain] = [true, false].map((allowsSimd) => {
     const [kernel, dice] = [new Kernel(allowsSimd), new Dice(1)];
-    const sketches = Array.from({ length: 20 }, () => [
-      ...kernel.sketchOf(Array.from({ length: size }, dice.signed)),
-    ]);
-    kernel.words.set(sketches.flat());
-    return [sketches, [...kernel.results.subarray(0, kernel.compare(20, 256))]];
+    const vectors = Array.from({ length: 20 }, () => Array.from({ length: size }, dice.signed));
+    const sketches = vectors.flatMap((vector) => [...kernel.sketchOf(vector)]);
+    const probe = kernel.probeOf(vectors[19]!);
+    const [copied, shelved] = [20, 1_024].map((count) => {
+      const room = kernel.allocateSketches(count);
+      room.set(sketches);
+      const found = kernel.compare(probe, room, kernel.all, 20, 256, probe.weight >> 1);
+      return Array.from(kernel.matches.subarray(0, found));
+    });
+    expect(shelved).toEqual(copied);
+    return [sketches, copied];
   });
   expect(simd).toEqual(plain);
-  expect(simd![1]!.at(-1)).toBe(19 << 16);
+  expect(simd![1]!.at(-1)).toBe(19 << 22);
 });
 
 test("ranks are the same in every release", () => {
@@ -283,9 +291,9 @@ test("ranks are the same in every release", () => {
   const probe = new SketchProbe(field, vectorOf(1), 1.5);
   expect([2, 3, 6].map((step) => probe.rankOf(vectorOf(step), 0))).toMatchInlineSnapshot(`
     [
-      0.11719920930805061,
-      0.1428534790797824,
-      0.30258661878379933,
+      0.128662109375,
+      0.16415023803710938,
+      0.3622474670410156,
     ]
   `);
 });
@@ -293,9 +301,9 @@ test("ranks are the same in every release", () => {
 test("`EF_RUNTIME` widens the margin, until the search is exact", () => {
   const [field, query] = [sketched(vectorField(65)), new Float32Array(65).fill(1)];
   const margins = [undefined, 0, 19, 20, 999, 1_000].map((each) => marginOf(field, query, each));
-  expect(margins).toEqual([1.5, 1.5, 1.5, 1.75, 3, null]);
+  expect(margins).toEqual([1.75, 1.75, 1.75, 2, 3.25, null]);
   const tuned = { ...field, tuning: { EF_RUNTIME: 40 } };
-  expect([marginOf(tuned, query), marginOf(tuned, query, 10)]).toEqual([2, 1.5]);
+  expect([marginOf(tuned, query), marginOf(tuned, query, 10)]).toEqual([2.25, 1.75]);
   for (const exact of [vectorField(65), sketched(vectorField(64))])
     expect(marginOf(exact, query)).toBeNull();
   expect(marginOf(field, new Float32Array(65))).toBeNull();

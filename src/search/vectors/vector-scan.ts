@@ -8,7 +8,7 @@ import { addRow, countRows, hasRow, type RowSet } from "../index/row-sets.ts";
 import { type BoundsSink, DistanceBounds } from "./distance-bounds.ts";
 import { Heap } from "./heap.ts";
 import { selectRows } from "./selection.ts";
-import { SketchProbe } from "./sketches.ts";
+import { type FloorSink, SketchProbe } from "./sketches.ts";
 import type { VectorBlock, VectorColumn } from "./vector-column.ts";
 import { distanceOf, type Vector, vectorsOf } from "./vector-values.ts";
 
@@ -32,20 +32,28 @@ export interface Neighbor {
 interface Candidate {
   readonly part: number;
   readonly row: number;
-  lower: number;
-  upper: number;
+  readonly lower: number;
+  readonly upper: number;
+  /** The floor of the vector, or -Infinity if its sketch was not used. */
+  readonly floor: number;
 }
 
-/** The vectors of a block that have only been compared by their sketches. */
-type Postponed = readonly [part: number, block: VectorBlock, found: number[]];
+/** A vector that has only been compared by its sketch. */
+interface Postponed {
+  readonly part: number;
+  readonly block: VectorBlock;
+  readonly entry: number;
+  readonly floor: number;
+}
 
 const POSTPONED_VECTORS_MAX = 65_536;
+const PREFETCHED_VECTORS = 16;
 /** Rough costs in nanoseconds, which decide when to pause. */
 const COST = {
   step: 500_000,
   code: 0.25,
   block: 500,
-  sketch: 8,
+  sketch: 5,
   vector: 50,
   scattered: 200,
   row: 1_000,
@@ -65,7 +73,9 @@ class SeenRows {
 
   /** Returns whether the row is new. */
   add({ part, row }: Candidate): boolean {
-    const set = (this.#sets[part] ??= new Uint32Array(this.#parts[part]!.rows.length));
+    const { column, rows } = this.#parts[part]!;
+    if (!column.hasRepeatedRows) return true;
+    const set = (this.#sets[part] ??= new Uint32Array(rows.length));
     if (hasRow(set, row)) return false;
     addRow(set, row);
     return true;
@@ -80,8 +90,6 @@ class Candidates implements BoundsSink {
   readonly #uppers = new Heap<number>((a, b) => a > b);
   /** Each row may have only one of them. */
   readonly #counted: SeenRows;
-  /** The last row, which may have further vectors. */
-  #open: Candidate | null = null;
   part = 0;
   limit: number;
 
@@ -91,22 +99,38 @@ class Candidates implements BoundsSink {
     this.limit = radius;
   }
 
-  add(row: number, lower: number, upper: number): void {
-    if (this.#open?.row !== row) this.closeRow();
-    const open = (this.#open ??= { part: this.part, row, lower, upper });
-    open.lower = Math.min(open.lower, lower);
-    open.upper = Math.min(open.upper, upper);
-  }
-
-  closeRow(): void {
-    const open = this.#open;
-    if (open === null) return;
-    this.#open = null;
-    this.byLower.push(open);
-    if (this.#k === Infinity || open.upper >= this.limit || !this.#counted.add(open)) return;
-    this.#uppers.push(open.upper);
+  add(row: number, lower: number, upper: number, floor: number): void {
+    const candidate = { part: this.part, row, lower, upper, floor };
+    this.byLower.push(candidate);
+    if (this.#k === Infinity || upper >= this.limit || !this.#counted.add(candidate)) return;
+    this.#uppers.push(upper);
     if (this.#uppers.size > this.#k) this.#uppers.pop();
     if (this.#uppers.size === this.#k) this.limit = this.#uppers.top!;
+  }
+}
+
+/** Likely neighbors lower the limit first. The others wait, because most will then exceed it. */
+class Refiner implements FloorSink {
+  readonly postponed: Postponed[] = [];
+  /** The number of rounded vectors that it has read. */
+  refined = 0;
+  readonly #bounds: DistanceBounds;
+  readonly #candidates: Candidates;
+
+  constructor(bounds: DistanceBounds, candidates: Candidates) {
+    this.#bounds = bounds;
+    this.#candidates = candidates;
+  }
+
+  get limit(): number {
+    return this.#candidates.limit;
+  }
+
+  offer(block: VectorBlock, entry: number, floor: number, isLikely: boolean): void {
+    if (isLikely || this.postponed.length === POSTPONED_VECTORS_MAX) {
+      this.#bounds.refine(block, entry, floor, this.#candidates);
+      this.refined++;
+    } else this.postponed.push({ part: this.#candidates.part, block, entry, floor });
   }
 }
 
@@ -163,41 +187,38 @@ class Search {
       candidates.part = part;
       for (const block of column.blocks) {
         const count = selectRows(block, rows);
-        this.#bounds.scan(block, count, false, candidates);
+        this.#bounds.scan(block, count, candidates);
         if (this.#isPauseDue(COST.block + block.count + count * vectorCost)) yield;
       }
-      candidates.closeRow();
     }
   }
 
-  /** Likely neighbors lower the limit first. The others wait, because most will then exceed it. */
   *#scanSketches(probe: SketchProbe, candidates: Candidates): Steps<void> {
     const vectorCost = COST.scattered + COST.code * this.#field.dimensions;
-    const refine = ([part, block, found]: Postponed, onlyLikely: boolean): number => {
-      const cost = COST.block + found.length * COST.sketch;
-      const count = probe.select(block, found, candidates.limit, onlyLikely);
-      candidates.part = part;
-      this.#bounds.scan(block, count, true, candidates);
-      candidates.closeRow();
-      return cost + count * vectorCost;
-    };
-    const postponed: Postponed[] = [];
-    let vectors = 0;
+    const refiner = new Refiner(this.#bounds, candidates);
     for (const [part, { column, rows }] of this.#parts.entries()) {
+      candidates.part = part;
       for (const block of column.blocks) {
-        const next: Postponed = [part, block, probe.compare(block, rows, candidates.limit)];
-        if (this.#isPauseDue(block.count * COST.sketch + refine(next, true))) yield;
-        if (next[2].length > 0) postponed.push(next);
-        for (vectors += next[2].length; vectors > POSTPONED_VECTORS_MAX;) {
-          vectors -= postponed.at(-1)![2].length;
-          if (this.#isPauseDue(refine(postponed.pop()!, false))) yield;
-        }
+        refiner.refined = 0;
+        probe.scan(block, rows, refiner);
+        if (this.#isPauseDue(block.count * COST.sketch + refiner.refined * vectorCost)) yield;
       }
     }
-    for (const each of postponed) if (this.#isPauseDue(refine(each, false))) yield;
+    const postponed = refiner.postponed.filter(({ floor }) => floor <= candidates.limit);
+    for (let at = 0; at < postponed.length; at++) {
+      if (at % PREFETCHED_VECTORS === 0) {
+        for (const { block, entry } of postponed.slice(at, at + PREFETCHED_VECTORS))
+          this.#bounds.prefetch(block, entry);
+      }
+      const { part, block, entry, floor } = postponed[at]!;
+      if (floor > candidates.limit) continue;
+      candidates.part = part;
+      this.#bounds.refine(block, entry, floor, candidates);
+      if (this.#isPauseDue(vectorCost)) yield;
+    }
   }
 
-  *#measure({ part, row, lower, upper }: Candidate): Steps<Neighbor> {
+  *#measure({ part, row, lower, upper, floor }: Candidate): Steps<Neighbor> {
     const [key, probe] = [this.#parts[part]!.keyOf(row), this.#probe];
     if (lower === upper && probe === null) return { part, row, key, distance: lower, rank: lower };
     const document = yield* this.#documents.load(key);
@@ -208,7 +229,9 @@ class Search {
     for (const each of vectors) {
       const distance = distanceOf(this.#field, this.#vector, each);
       neighbor.distance = Math.min(neighbor.distance, distance);
-      neighbor.rank = Math.min(neighbor.rank, probe?.rankOf(each, distance) ?? distance);
+      const hasFloor = probe === null || (vectors.length === 1 && floor > -Infinity);
+      const rank = hasFloor ? Math.max(distance, floor) : probe.rankOf(each, distance);
+      neighbor.rank = Math.min(neighbor.rank, rank);
     }
     return neighbor;
   }
