@@ -1,13 +1,13 @@
 // Gets a page of hits from several shards, without loading the documents that it skips. Earlier
 // rounds only tell what to ask for. The page comes from the last, so each shard has one instant.
 import { limits } from "../../base/limits/limits.ts";
-import type { HitWindow, ShardHits, ShardQuery } from "../query.ts";
+import type { HitWindow, Ranked, ShardHits, ShardQuery } from "../query.ts";
 
 /** Loading this many neighbors costs less than finding them twice. */
 const CHEAP_NEIGHBORS = 100;
 const NEIGHBOR_ROUNDS_MAX = 4;
 
-/** Runs the query on all shards, and merges their hits. */
+/** Runs the query on all shards, and merges their hits. Earlier hits no longer count as memory. */
 type Ask = (window?: HitWindow) => Promise<ShardHits>;
 
 /** Returns the hits from `offset` on. */
@@ -40,24 +40,36 @@ export async function fetchPage(query: ShardQuery, ask: Ask): Promise<ShardHits>
   return fromOffset(await ask(), offset);
 }
 
+/** A request for the hits after a rank that is about `margin` hits before the page. */
+interface Attempt {
+  readonly after: Ranked | undefined;
+  readonly margin: number;
+}
+
 /** Finds a rank just before the page, and asks for the hits after it. */
 async function seek({ offset = 0, count }: ShardQuery, ask: Ask): Promise<ShardHits> {
-  /** Returns hits that include the page. The margin grows, at worst until no hit is skipped. */
-  async function around(ranks: ShardHits, stride: number, loaded?: []): Promise<ShardHits> {
-    const distance = offset - (ranks.skipped ?? 0);
+  /** Keeps only a few of the ranks. The margin grows until no hit is skipped. */
+  function attemptsOf({ hits, skipped = 0 }: ShardHits, stride: number): Attempt[] {
+    const attempts: Attempt[] = [];
     // A sample errs by about this root, and writes can move the page.
     for (let margin = Math.ceil(4 * Math.sqrt(offset * (stride - 1))); ; margin = 4 * margin + 8) {
-      const before = Math.min(ranks.hits.length, Math.floor((distance - margin) / stride));
-      const rows = count - offset + 2 * margin;
-      const found = await ask({ after: ranks.hits[before - 1], count: rows, loaded });
-      const { total, skipped = 0 } = found;
-      if (skipped <= offset && Math.min(count, total) <= skipped + rows) return found;
+      const before = Math.min(hits.length, Math.floor((offset - skipped - margin) / stride));
+      attempts.push({ after: hits[before - 1], margin });
+      if (before <= 0 && 2 * margin >= offset) return attempts;
     }
   }
+  /** Returns hits that include the page. Those of the last attempt always do. */
+  async function around([attempt, ...rest]: Attempt[], loaded?: []): Promise<ShardHits> {
+    const rows = count - offset + 2 * attempt!.margin;
+    const found = await ask({ after: attempt!.after, count: rows, loaded });
+    const { total, skipped = 0 } = found;
+    const hasPage = skipped <= offset && Math.min(count, total) <= skipped + rows;
+    return hasPage ? found : around(rest, loaded);
+  }
   const stride = Math.ceil(offset / limits.searchRanksMax);
-  const sample = stride > 1 ? stride : undefined;
-  let ranks = await ask({ stride: sample, count: Math.floor(offset / stride), loaded: [] });
-  if (stride > 1) ranks = await around(ranks, stride, []);
-  const { total, hits, skipped = 0 } = await around(ranks, 1);
+  const sample = { stride: stride > 1 ? stride : undefined, count: Math.floor(offset / stride) };
+  let attempts = attemptsOf(await ask({ ...sample, loaded: [] }), stride);
+  if (stride > 1) attempts = attemptsOf(await around(attempts, []), 1);
+  const { total, hits, skipped = 0 } = await around(attempts);
   return { total, hits: hits.slice(offset - skipped, count - skipped) };
 }

@@ -82,9 +82,12 @@ export function* runQuery(
   const run = new QueryRun(snapshot, { ...shardQuery, count }, allCounts, documents, meter, memory);
   const filters = segments.map((terms) => new SegmentFilter(terms, documents));
   if (shardQuery.facets !== undefined) return yield* countFacets(filters, shardQuery, documents);
+  const hasOwnScores =
+    counts === null && allCounts !== NO_COUNTS && shardQuery.order.by === "score";
+  const start = after && hasOwnScores ? yield* run.rescored(filters, after) : after;
   let candidates =
     nearest === null
-      ? yield* run.findFirst(filters, window)
+      ? yield* run.findFirst(filters, start, window.stride)
       : yield* run.findNearest(filters, nearest, skip !== undefined);
   // Neighbors have positions only if no other shard has any, and only then does a window skip.
   if (nearest !== null && skip !== undefined) {
@@ -135,9 +138,21 @@ class QueryRun {
       field !== null && !field.isSortable && !(field.type === "NUMERIC" && field.isIndexed);
   }
 
+  /** Gives a hit of an earlier round its current score, so that it keeps its place among ties. */
+  *rescored(filters: readonly SegmentFilter[], hit: Ranked): Steps<Ranked> {
+    for (const filter of filters) {
+      const own = yield* filter.match({ kind: "keys", keys: [hit.key] }, filter.terms.view.rows);
+      const rows = yield* filter.match(this.#request.query.filter, own);
+      const row = nextRow(rows, 0);
+      if (row >= 0) return { ...hit, score: this.#scoreOf(yield* this.#score(filter, rows), row) };
+    }
+    return hit;
+  }
+
   *findFirst(
     filters: readonly SegmentFilter[],
-    { after, stride }: HitWindow,
+    after: Ranked | undefined,
+    stride: number | undefined,
   ): Steps<readonly Candidate[]> {
     const { query, count, order } = this.#request;
     const isTopScores = order.by === "score" && after === undefined && count <= PENDING_MIN;
@@ -150,14 +165,10 @@ class QueryRun {
       if (stride !== undefined) rows = sampleOf(rows, stride);
       const scores = yield* this.#score(filter, rows);
       // Most matches are ruled out by the scores of their segment, without a look at their keys.
-      const scoreMin =
-        isTopScores && scores !== null ? this.#scaled(scores.sumReachedBy(count)) : 0;
+      if (isTopScores && scores !== null && matches > count)
+        rows = scores.best(count, (sum) => this.#scaled(sum));
       for (let row = nextRow(rows, 0); row >= 0; row = nextRow(rows, row + 1)) {
         const score = this.#scoreOf(scores, row);
-        if (score < scoreMin) {
-          if (this.#meter.spend(2)) yield;
-          continue;
-        }
         const sortKey = this.#sortsByDocument
           ? yield* this.#readSortKey(filter.terms.view.segment.keyOf(row))
           : this.#sortKeyOf(filter, row, null);

@@ -1,9 +1,10 @@
 // Scores the matches of one segment. Only words add to a score. A row's sum is taken in an order
 // that depends only on the query and the document, so it is the same in any segment or shard.
+import type { TextField } from "../definition.ts";
 import type { Steps } from "../documents.ts";
-import { countBits, type RowSet } from "../index/row-sets.ts";
+import { addRow, countBits, countRows, lowestBit, type RowSet } from "../index/row-sets.ts";
 import { REPEATS, WORDS } from "../index/segment.ts";
-import { OccurrenceReader } from "../index/occurrences.ts";
+import { type Directory, directoryOf, isFrequent, OccurrenceReader } from "../index/occurrences.ts";
 import type { QueryNode, Scorer, TermCounts } from "../query.ts";
 import type { SegmentFilter } from "./segment-filter.ts";
 import type { TermGroup } from "./segment-terms.ts";
@@ -37,59 +38,106 @@ function logarithm(value: number): number {
   return exponent * Math.LN2 + 2 * ratio * sum;
 }
 
+/** The *rank* of a match is the number of matches before it. */
 export class SegmentScores {
+  /** By rank: the row, and its sum without the factor of the definition. */
+  readonly #rows: Int32Array;
+  readonly #sums: Float64Array;
   readonly #filter: SegmentFilter;
   readonly #scorer: Scorer;
   readonly #counts: TermCounts;
   readonly #matches: RowSet;
-  /** The matches before each 32 rows that have one. The arrays below have one item per match. */
+  /** The blocks of 32 rows that have a match, and by block the rank of its first. */
+  readonly #blocks: number[] = [];
   readonly #ranks: Int32Array;
-  readonly #scores: Float64Array;
+  /** By rank: the part of the scorer's formula that depends on the document's length. */
+  readonly #norms: Float64Array;
+  /** By rank: the weighted occurrences of the current group. `#touched` lists the ranks with any. */
   readonly #frequencies: Float64Array;
-  /** The rows that have a frequency. */
   readonly #touched: Int32Array;
-  readonly #fieldWeights: Float64Array;
+  #touchedCount = 0;
+  #spare: RowSet | null = null;
 
   constructor(filter: SegmentFilter, scorer: Scorer, counts: TermCounts, matches: RowSet) {
     this.#filter = filter;
     this.#scorer = scorer;
     this.#counts = counts;
     this.#matches = matches;
-    this.#ranks = new Int32Array(matches.length);
-    let total = 0;
-    for (let at = 0; at < matches.length; at++) {
-      if (matches[at] === 0) continue;
-      this.#ranks[at] = total;
-      total += countBits(matches[at]!);
-    }
-    this.#scores = new Float64Array(total);
-    this.#frequencies = new Float64Array(total);
-    this.#touched = new Int32Array(total);
-    const { fields } = filter.terms.view.segment.definition;
-    this.#fieldWeights = new Float64Array(
-      fields.map((each) => ("weight" in each ? each.weight : 0)),
-    );
+    const total = countRows(matches);
+    // One buffer is much cheaper than six.
+    const buffer = new ArrayBuffer(32 * total + matches.byteLength);
+    this.#sums = new Float64Array(buffer, 0, total);
+    this.#norms = new Float64Array(buffer, 8 * total, total);
+    this.#frequencies = new Float64Array(buffer, 16 * total, total);
+    this.#rows = new Int32Array(buffer, 24 * total, total);
+    this.#touched = new Int32Array(buffer, 28 * total, total);
+    this.#ranks = new Int32Array(buffer, 32 * total);
+    this.#listMatches();
+    this.#readNorms();
   }
 
-  compute(root: QueryNode): Steps<void> {
-    return this.#add(root, this.#matches, true, 1, this.#scores);
+  *compute(root: QueryNode): Steps<void> {
+    if (this.#filter.terms.meter.spend(this.#matches.length + this.#rows.length)) yield;
+    yield* this.#add(root, this.#matches, true, 1, this.#sums);
   }
 
-  /** Returns the sum of a matching row, without the factor of the definition. */
+  /** Returns the sum of a matching row. */
   scoreOf(row: number): number {
-    return this.#scores[this.#rankOf(row)]!;
+    return this.#sums[this.#rankOf(row)]!;
   }
 
-  /** Returns a sum that `count` rows reach, or 0. */
-  sumReachedBy(count: number): number {
-    const best = new Float64Array(count);
-    for (const sum of this.#scores) {
-      if (!(sum > best[count - 1]!)) continue;
+  /** Returns the matches that may be among the `count` best after `scale`, which keeps the order. */
+  best(count: number, scale: (sum: number) => number): RowSet {
+    const [rows, sums] = [this.#rows, this.#sums];
+    const top = new Float64Array(count);
+    for (let rank = 0; rank < sums.length; rank++) {
+      const sum = sums[rank]!;
+      if (!(sum > top[count - 1]!)) continue;
       let at = count - 1;
-      for (; at > 0 && best[at - 1]! < sum; at--) best[at] = best[at - 1]!;
-      best[at] = sum;
+      for (; at > 0 && top[at - 1]! < sum; at--) top[at] = top[at - 1]!;
+      top[at] = sum;
     }
-    return best[count - 1]!;
+    const least = scale(top[count - 1]!);
+    const found = this.#emptySet();
+    for (let rank = 0; rank < sums.length; rank++) {
+      if (scale(sums[rank]!) >= least) addRow(found, rows[rank]!);
+    }
+    return found;
+  }
+
+  #emptySet(): RowSet {
+    return this.#spare?.fill(0) ?? (this.#spare = new Uint32Array(this.#matches.length));
+  }
+
+  #listMatches(): void {
+    const rows = this.#rows;
+    const matches = this.#matches;
+    for (let block = 0, rank = 0; block < matches.length; block++) {
+      let bits = matches[block]! | 0;
+      if (bits === 0) continue;
+      this.#blocks.push(block);
+      this.#ranks[block] = rank;
+      for (; bits !== 0; bits &= bits - 1) rows[rank++] = 32 * block + lowestBit(bits);
+    }
+  }
+
+  /** In a loop of its own, the processor waits for the numbers of many rows at once. */
+  #readNorms(): void {
+    const { segment } = this.#filter.terms.view;
+    const { documents, words } = this.#counts;
+    const averageWords = words > 0 ? words / documents : 1;
+    const [scorer, rows, norms] = [this.#scorer, this.#rows, this.#norms];
+    if (scorer === "DISMAX") norms.fill(1);
+    else if (scorer === "BM25") norms.fill((K1 * (1 + averageWords)) / 2);
+    else {
+      const what = scorer === "TFIDF" ? REPEATS : WORDS;
+      for (let rank = 0; rank < rows.length; rank++) norms[rank] = segment.get(rows[rank]!, what);
+      for (let rank = 0; rank < rows.length; rank++) {
+        const size = norms[rank]!;
+        norms[rank] =
+          scorer === "BM25STD" ? K1 * (1 - B + B * (size / averageWords)) : Math.max(1, size);
+      }
+    }
   }
 
   #rankOf(row: number): number {
@@ -158,25 +206,47 @@ export class SegmentScores {
 
   *#addGroup(group: TermGroup, within: RowSet, weight: number, sums: Float64Array): Steps<void> {
     const { terms } = this.#filter;
+    const { segment } = terms.view;
     const { rows, places } = OccurrenceReader;
-    const fieldMask = (1 << terms.view.segment.fieldBits) - 1;
-    const frequencies = this.#frequencies;
-    const touched = this.#touched;
-    const weights = this.#fieldWeights;
-    const { fields } = group;
-    let touchedCount = 0;
+    const fieldMask = (1 << segment.fieldBits) - 1;
+    const weightOf = (at: number): number =>
+      group.fields?.[at] === 0 ? 0 : (segment.definition.fields[at] as TextField).weight;
     const add = (count: number): void => {
-      for (let at = 0; at < count; at++) {
-        const field = places[at]! & fieldMask;
-        if (!(weights[field]! > 0) || (fields !== null && fields[field] === 0)) continue;
-        const rank = this.#rankOf(rows[at]!);
-        if (frequencies[rank] === 0) touched[touchedCount++] = rows[at]!;
-        frequencies[rank]! += weights[field]!;
-      }
+      for (let at = 0; at < count; at++) this.#count(rows[at]!, weightOf(places[at]! & fieldMask));
     };
-    for (const term of group.terms) yield* terms.scan(term, add, within);
-    if (touchedCount > 0) this.#addFrequencies(touchedCount, weight * this.#rarityOf(group), sums);
-    if (terms.meter.spend(3 * touchedCount)) yield;
+    for (const term of group.terms) {
+      let rest: RowSet | null = within;
+      if (isFrequent(segment, term)) {
+        const directory = yield* directoryOf(segment, term, terms.meter);
+        rest = this.#countSingles(directory, within, weightOf(directory.field));
+        const visited = this.#blocks.length + Math.min(sums.length, segment.terms.rowsOf(term));
+        if (terms.meter.spend(40 + visited)) yield;
+      }
+      if (rest !== null) yield* terms.scan(term, add, rest);
+    }
+    const touched = this.#touchedCount;
+    if (touched > 0) this.#addFrequencies(weight * this.#rarityOf(group), sums);
+    if (terms.meter.spend(touched)) yield;
+  }
+
+  /** Counts the rows that have a term once. Returns its other rows, or null if it has none. */
+  #countSingles({ rows, singles }: Directory, within: RowSet, weight: number): RowSet | null {
+    let rest: RowSet | null = null;
+    for (const block of this.#blocks) {
+      const common = within[block]! & rows[block]!;
+      if (common === 0) continue;
+      let bits = common & singles[block]!;
+      if (bits !== common) (rest ??= this.#emptySet())[block] = common ^ bits;
+      for (; bits !== 0; bits &= bits - 1) this.#count(32 * block + lowestBit(bits), weight);
+    }
+    return rest;
+  }
+
+  #count(row: number, weight: number): void {
+    if (!(weight > 0)) return;
+    const rank = this.#rankOf(row);
+    if (this.#frequencies[rank] === 0) this.#touched[this.#touchedCount++] = rank;
+    this.#frequencies[rank]! += weight;
   }
 
   /** Returns the inverse document frequency. */
@@ -190,24 +260,16 @@ export class SegmentScores {
     return logarithm(1 + (total - holders + 0.5) / (holders + 0.5));
   }
 
-  #addFrequencies(count: number, factor: number, sums: Float64Array): void {
-    const { segment } = this.#filter.terms.view;
-    const { documents, words } = this.#counts;
-    const averageWords = words > 0 ? words / documents : 1;
-    const scorer = this.#scorer;
-    for (let at = 0; at < count; at++) {
-      const row = this.#touched[at]!;
-      const rank = this.#rankOf(row);
-      const frequency = this.#frequencies[rank]!;
-      this.#frequencies[rank] = 0;
-      let share = frequency;
-      if (scorer === "BM25STD") {
-        const length = segment.get(row, WORDS) / averageWords;
-        share = (frequency * (K1 + 1)) / (frequency + K1 * (1 - B + B * length));
-      } else if (scorer === "BM25") share /= frequency + (K1 * (1 + averageWords)) / 2;
-      else if (scorer === "TFIDF") share /= Math.max(1, segment.get(row, REPEATS));
-      else if (scorer === "TFIDF.DOCNORM") share /= Math.max(1, segment.get(row, WORDS));
-      sums[rank]! += factor * share;
+  #addFrequencies(factor: number, sums: Float64Array): void {
+    const [frequencies, norms, touched] = [this.#frequencies, this.#norms, this.#touched];
+    const saturates = this.#scorer === "BM25STD" || this.#scorer === "BM25";
+    const gain = this.#scorer === "BM25STD" ? K1 + 1 : 1;
+    for (let at = 0; at < this.#touchedCount; at++) {
+      const rank = touched[at]!;
+      const frequency = frequencies[rank]!;
+      frequencies[rank] = 0;
+      sums[rank]! += factor * ((frequency * gain) / (norms[rank]! + (saturates ? frequency : 0)));
     }
+    this.#touchedCount = 0;
   }
 }

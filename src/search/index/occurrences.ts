@@ -3,14 +3,14 @@
 import type { Buffer } from "node:buffer";
 import { limits } from "../../base/limits/limits.ts";
 import type { Steps } from "../documents.ts";
-import { addRow, type RowSet } from "./row-sets.ts";
+import { addRow, deleteRow, hasRow, lowestBit, type RowSet } from "./row-sets.ts";
 import type { Segment } from "./segment.ts";
 import type { Meter } from "./stepwise.ts";
 import type { TermTable } from "./term-table.ts";
 
 /** A reader decodes this many occurrences without a pause. */
 const DECODED_MAX = 32_768;
-/** A segment has at most this many directories, each of which takes two bits per row. */
+/** A segment has at most this many directories, each of which takes three bits per row. */
 const DIRECTORIES_MAX = 128;
 
 /** Reads the occurrences that a term has at the reader's creation, in a set of rows. */
@@ -65,7 +65,7 @@ export class OccurrenceReader {
           block++;
         if (block < blocks && block > row >>> 5) {
           at = directory.offsets[block]!;
-          row = 32 * block + 31 - Math.clz32(own[block]! & -own[block]!);
+          row = 32 * block + lowestBit(own[block]!);
         }
       }
       if (block >= blocks) {
@@ -92,6 +92,9 @@ export class OccurrenceReader {
 /** It covers at least the rows of the query that asked for it, including dead ones. */
 export interface Directory {
   rows: RowSet;
+  /** The rows that have the term only once, and in `field`. Scores need not decode them. */
+  singles: RowSet;
+  field: number;
   /** For each 32 rows with an occurrence, the offset of the first place. */
   offsets: Int32Array;
   /** Where reading continues when the term has more occurrences. */
@@ -124,6 +127,8 @@ export function* directoryOf(segment: Segment, term: number, meter: Meter): Step
   if (known.size === 0) directories.set(segment, known);
   const directory = known.get(term) ?? {
     rows: new Uint32Array(0),
+    singles: new Uint32Array(0),
+    field: -1,
     offsets: new Int32Array(0),
     at: terms.endOf(term),
     row: 0,
@@ -135,19 +140,23 @@ export function* directoryOf(segment: Segment, term: number, meter: Meter): Step
   for (const end = terms.tailOf(term); ;) {
     const blocks = (segment.rowCount + 31) >>> 5;
     if (directory.rows.length < blocks) {
-      const [rows, offsets] = [new Uint32Array(blocks), new Int32Array(blocks)];
-      rows.set(directory.rows);
-      offsets.set(directory.offsets);
-      Object.assign(directory, { rows, offsets });
+      directory.rows = extended(directory.rows, new Uint32Array(blocks));
+      directory.singles = extended(directory.singles, new Uint32Array(blocks));
+      directory.offsets = extended(directory.offsets, new Int32Array(blocks));
     }
     if (directory.at >= end) return directory;
-    if (meter.spend(blocks + 2 * extend(directory, terms, term))) yield;
+    if (meter.spend(blocks + 2 * extend(directory, segment, term))) yield;
   }
 }
 
+function extended<Items extends Uint32Array | Int32Array>(items: Items, larger: Items): Items {
+  larger.set(items);
+  return larger;
+}
+
 /** Adds a batch of occurrences, and returns their number. */
-function extend(directory: Directory, terms: TermTable, term: number): number {
-  const { rows, offsets } = OccurrenceReader;
+function extend(directory: Directory, { terms, fieldBits }: Segment, term: number): number {
+  const { rows, places, offsets } = OccurrenceReader;
   if (allRows.length < directory.rows.length)
     allRows = new Uint32Array(2 * directory.rows.length).fill(-1);
   const reader = new OccurrenceReader(terms, term, allRows, null);
@@ -155,8 +164,13 @@ function extend(directory: Directory, terms: TermTable, term: number): number {
   const count = reader.read();
   [directory.at, directory.row] = [reader.at, reader.row];
   for (let at = 0; at < count; at++) {
-    if (directory.rows[rows[at]! >>> 5] === 0) directory.offsets[rows[at]! >>> 5] = offsets[at]!;
-    addRow(directory.rows, rows[at]!);
+    const row = rows[at]!;
+    const field = places[at]! & ((1 << fieldBits) - 1);
+    if (directory.field < 0) directory.field = field;
+    if (directory.rows[row >>> 5] === 0) directory.offsets[row >>> 5] = offsets[at]!;
+    if (hasRow(directory.rows, row)) deleteRow(directory.singles, row);
+    else if (field === directory.field) addRow(directory.singles, row);
+    addRow(directory.rows, row);
   }
   return count;
 }

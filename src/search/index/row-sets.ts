@@ -26,7 +26,12 @@ export function nextRow(set: RowSet, start: number): number {
     if (++at === set.length) return -1;
     bits = set[at]! | 0;
   }
-  return at * 32 + 31 - Math.clz32(bits & -bits);
+  return at * 32 + lowestBit(bits);
+}
+
+/** Returns the position of the lowest one in 32 bits, which must have one. */
+export function lowestBit(bits: number): number {
+  return 31 - Math.clz32(bits & -bits);
 }
 
 /** Returns the number of ones in 32 bits. */

@@ -174,32 +174,34 @@ export async function fetchHits(
 ): Promise<ShardHits> {
   const { backend, level } = session.server;
   const { count, offset = 0 } = shardQuery;
-  let counts: TermCounts | null = null;
+  const { memory } = queryOf(session);
+  const heldBytes = memory.bytes;
   const usesSketches = level.supports("sketches");
-  const ask = (window?: HitWindow): Promise<Uint8Array[]> =>
-    askShards(session, index, { kind: "hits", command, words, counts, window, usesSketches });
-  const merge = (answers: Uint8Array[], window?: HitWindow): Promise<ShardHits> =>
-    runSteps(
-      session,
-      mergeAnswers(
-        window ? { ...shardQuery, count: window.count } : shardQuery,
-        answers,
-        queryOf(session).memory,
-      ),
-    );
   const hasWindows = level.supports("searchWindows");
+  let counts: TermCounts | null = null;
+  const ask = (window?: HitWindow): Promise<Uint8Array[]> => {
+    memory.freeTo(heldBytes);
+    const request = { kind: "hits", command, words, counts, window, usesSketches } as const;
+    return askShards(session, index, request);
+  };
+  const merge = (answers: Uint8Array[], most = count): Promise<ShardHits> =>
+    runSteps(session, mergeAnswers({ ...shardQuery, count: most }, answers, memory));
   if (backend.search.shardCount === 1 && !isDeep(shardQuery)) {
     const answers = await ask(hasWindows ? { count, skip: offset } : undefined);
     // The only shard may have split in the meantime.
     if (answers.length === 1) return fromOffset(await merge(answers), hasWindows ? 0 : offset);
   }
-  if (needsTermCounts(shardQuery)) {
-    const answers = await askShards(session, index, { kind: "counts", command, words });
-    counts = await runSteps(session, sumAnswers(answers));
-  }
-  const askAll = async (window?: HitWindow): Promise<ShardHits> => merge(await ask(window), window);
-  if (!hasWindows) return fromOffset(await askAll(), offset);
-  return fetchPage(shardQuery, askAll);
+  const askAll = async (window?: HitWindow): Promise<ShardHits> => {
+    if (counts === null && needsTermCounts(shardQuery)) {
+      // The only shard uses its own counts, which are from the same instant as its hits.
+      const own = backend.search.shardCount === 1 ? await ask(window) : [];
+      if (own.length === 1) return merge(own, window?.count);
+      const answers = await askShards(session, index, { kind: "counts", command, words });
+      counts = await runSteps(session, sumAnswers(answers));
+    }
+    return merge(await ask(window), window?.count);
+  };
+  return hasWindows ? fetchPage(shardQuery, askAll) : fromOffset(await askAll(), offset);
 }
 
 function* sumAnswers(answers: readonly Uint8Array[]): Steps<TermCounts> {
