@@ -10,10 +10,14 @@ import { parseDefinition } from "./syntax/definition-syntax.ts";
 
 const numbers = Array.from({ length: 2_000 }, (_, at) => (at - 7) / 8);
 
-function selected({ keyspace }: CommandTester, path: string): unknown[] {
+function documentIn({ keyspace }: CommandTester): JsonDocument {
   const key = Buffer.from("k");
   const find = (): number => keyspace.peek(0, viewOf(key), 0, key.length);
-  const document = storedDocument("JSON", { keyspace, key, nowMs: 0, find }) as JsonDocument;
+  return storedDocument("JSON", { keyspace, key, nowMs: 0, find }) as JsonDocument;
+}
+
+function selected(tester: CommandTester, path: string): unknown[] {
+  const document = documentIn(tester);
   return document.select(path).map((text) => JSON.parse(latin1(text)) as unknown);
 }
 
@@ -76,6 +80,31 @@ test.each(["$.items[*].a", "$..a", "$.items[?(@.c==1)].b[0,1]['a']", "$.items[5:
     expect(Math.max(...work)).toBeLessThan(1_200);
   },
 );
+
+test.each(["$", "$..*", "$.members.*"])("%s of a large document is read in small steps", (path) => {
+  const members = Object.fromEntries(numbers.map((n, at) => [`m${(at * 7) % 2_003}`, { n }]));
+  const nested = Array.from({ length: 8 }, () => items.slice(0, 200));
+  const tester = new CommandTester();
+  tester.run(
+    "json.set",
+    "k",
+    "$",
+    JSON.stringify({ members: { "": 1, ...members }, items, nested }),
+  );
+  tester.run("json.set", "other", "$", "[1]");
+  tester.run("json.del", "k", "$.members.m7");
+  tester.run("json.arrinsert", "k", "$.items", "0", "true");
+  const expected = String(tester.run("json.get", "k", path));
+  const steps = documentIn(tester).selectInSteps!(path);
+  const spend = vi.spyOn(PathBudget.prototype, "spend");
+  for (; ; spend.mockClear()) {
+    const { done, value } = steps.next();
+    expect(spend.mock.calls.reduce((sum, [elements]) => sum + elements, 0)).toBeLessThan(1_500);
+    if (done === true)
+      return expect(expected).toContain(`[${value.map((it) => latin1(it)).join()}]`);
+    tester.run("json.get", "other");
+  }
+});
 
 test("paths share the parsed document and a budget, of which a short path gets a part", () => {
   const totalOf = (...paths: string[]): number =>

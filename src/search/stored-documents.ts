@@ -5,7 +5,8 @@ import { limits } from "../base/limits/limits.ts";
 import { JsonBudget, JsonCommandError } from "../commands/json/budget.ts";
 import { type JsonSlot, OpenDocument } from "../commands/json/document.ts";
 import { parsePath } from "../commands/json/path.ts";
-import { selectInSteps } from "../commands/json/select.ts";
+import { branchOf } from "../commands/json/pieces.ts";
+import { selectInSteps, textInSteps } from "../commands/json/select.ts";
 import type { Keyspace, Ref } from "../storage/keyspace.ts";
 import type { HashValue, JsonValue } from "../storage/values.ts";
 import type { IndexDefinition } from "./definition.ts";
@@ -140,18 +141,18 @@ class StoredJson implements JsonDocument {
   *selectInSteps(path: string): Steps<Uint8Array[]> {
     const budget = new PathBudget(null);
     const texts: Uint8Array[] = [];
-    const visit = (slot: JsonSlot): void => {
-      texts.push(textOf(slot));
-      budget.chargeOutput(texts.at(-1)!.length);
-    };
     let dueAt = STEP_WORK;
+    const isDue = (): boolean => budget.total > dueAt;
+    function* visit({ content, document }: JsonSlot): Generator<undefined, void, void> {
+      const branch = branchOf(content);
+      const text = branch && (yield* textInSteps(document.pieces, branch, isDue));
+      texts.push(text ?? Buffer.from(content, "latin1"));
+      budget.chargeOutput(texts.at(-1)!.length);
+    }
     try {
       const { steps } = parsePath(path, budget);
       const { root } = new OpenDocument(this.#open(), budget);
-      for (const pause of selectInSteps(root, steps, {
-        visit,
-        isDue: () => budget.total > dueAt,
-      })) {
+      for (const pause of selectInSteps(root, steps, { visit, isDue })) {
         yield pause;
         dueAt = budget.total + STEP_WORK;
         this.#open();

@@ -102,6 +102,11 @@ export function entryOf({ name, order, content }: Piece): string {
   return typeof name === "number" ? content : packInteger(order) + content;
 }
 
+/** Compares the members of an object by their place in the document. */
+export function byOrder(left: Piece, right: Piece): number {
+  return left.order - right.order;
+}
+
 function pieceOf(name: ChildName, entry: string): Piece {
   if (typeof name === "number") return { name, order: 0, content: entry };
   return { name, order: unpackInteger(entry, 0), content: entry.slice(endOfPacked(entry, 0)) };
@@ -130,16 +135,26 @@ export class Pieces {
   }
 
   /** Returns all children of a branch, in document order. */
-  childrenOf({ id, isArray, edge }: JsonBranch): Piece[] {
+  childrenOf(branch: JsonBranch): Piece[] {
+    const children: Piece[] = [];
+    this.readChildren(branch, children, Infinity);
+    return branch.isArray ? children : children.sort(byOrder);
+  }
+
+  /** Appends up to `count` further children, in the order of their keys. False means none is left. */
+  readChildren({ id, isArray, edge }: JsonBranch, children: Piece[], count: number): boolean {
     const map = this.#map;
     const prefix = packInteger(id);
-    const children: Piece[] = [];
-    for (map.seek(prefix); !map.isAtEnd && map.hasPrefix(prefix); map.next()) {
+    const last = children.at(-1);
+    if (map.seek(last === undefined ? prefix : keyOf(id, last.name)) && last !== undefined)
+      map.next();
+    for (let left = count; !map.isAtEnd && map.hasPrefix(prefix); map.next()) {
+      if (left-- === 0) return true;
       const name = isArray ? edge + children.length : map.keyFrom(prefix.length);
       if (typeof name === "string") this.#budget.surcharge(name.length >>> 8);
       children.push(pieceOf(name, this.#entry()));
     }
-    return isArray ? children : children.sort((left, right) => left.order - right.order);
+    return false;
   }
 
   /** Returns the compact JSON text of a piece's content, including all descendants. */

@@ -1,13 +1,22 @@
 // Evaluates a parsed JSON path against a document. Matches are in the same order as in RedisJSON.
+import { Buffer } from "node:buffer";
 import type { JsonBudget } from "./budget.ts";
-import type { JsonContainer, JsonSlot } from "./document.ts";
+import { type JsonContainer, JsonSlot } from "./document.ts";
 import { compareNumbers } from "./numbers.ts";
 import type { FilterCondition, PathStep, FilterOperand } from "./path.ts";
+import { branchOf, byOrder, type JsonBranch, type Piece, type Pieces } from "./pieces.ts";
 import { LegacyPattern } from "../../old-data/commands/json-pattern.ts";
 import { RegexMatcher } from "./regex/matcher.ts";
 import { decodeUtf8, eachChild, isNumeric, typeOfText, unescaped } from "./text.ts";
 
 type Comparison = Extract<FilterCondition, { readonly left: FilterOperand }>;
+
+/** A computation with pauses, during which the document must not change. */
+type Paused<Result> = Generator<undefined, Result, void>;
+
+/** This many children are read, sorted or written without a pause. */
+const STEP_CHILDREN = 256;
+const STEP_BYTES = 256 * 1024;
 
 /** Returns the values that `steps` select. A value can occur more than once. */
 export function select(root: JsonSlot, steps: readonly PathStep[]): JsonSlot[] {
@@ -16,18 +25,69 @@ export function select(root: JsonSlot, steps: readonly PathStep[]): JsonSlot[] {
 
 /** Receives the values of {@link selectInSteps}. */
 export interface SlotVisitor {
-  visit(slot: JsonSlot): void;
+  /** It may return steps, which run before the next value. */
+  visit(slot: JsonSlot): Paused<void> | void;
   /** Whether it is time for a pause. */
   isDue(): boolean;
 }
 
-/** Like {@link select}, with pauses, during which the document must not change. */
+/** Like {@link select}, with pauses. The document must have no pending changes. */
 export function selectInSteps(
   root: JsonSlot,
   steps: readonly PathStep[],
   visitor: SlotVisitor,
-): Generator<undefined, void, void> {
+): Paused<void> {
   return new Selection(root).walk(root, steps, 0, visitor);
+}
+
+/** Like `Pieces.childrenOf`, with pauses. */
+function* childrenInSteps(pieces: Pieces, branch: JsonBranch): Paused<Piece[]> {
+  const children: Piece[] = [];
+  while (pieces.readChildren(branch, children, STEP_CHILDREN)) yield;
+  if (branch.isArray) return children;
+  if (children.length <= STEP_CHILDREN) return children.sort(byOrder);
+  // Each member has its own order, so a range of orders has only a few members.
+  const ranges = new Map<number, Piece[]>();
+  for (const [at, child] of children.entries()) {
+    const range = Math.floor(child.order / STEP_CHILDREN);
+    if (!ranges.has(range)) ranges.set(range, []);
+    ranges.get(range)!.push(child);
+    if (at % STEP_CHILDREN === 0) yield;
+  }
+  children.length = 0;
+  for (const range of Float64Array.from(ranges.keys()).sort()) {
+    children.push(...ranges.get(range)!.sort(byOrder));
+    yield;
+  }
+  return children;
+}
+
+/** Like `Pieces.textOf`, with pauses. */
+export function* textInSteps(
+  pieces: Pieces,
+  root: JsonBranch,
+  isDue: () => boolean,
+): Paused<Buffer> {
+  const chunks: Buffer[] = [];
+  let text = "";
+  function* write(branch: JsonBranch): Paused<void> {
+    text += branch.isArray ? "[" : "{";
+    let written = 0;
+    for (const { name, content } of yield* childrenInSteps(pieces, branch)) {
+      text += (written++ === 0 ? "" : ",") + (branch.isArray ? "" : `"${name}":`);
+      const inner = branchOf(content);
+      if (inner === null) text += content;
+      else yield* write(inner);
+      if (written % STEP_CHILDREN !== 0 && text.length < STEP_BYTES && !isDue()) continue;
+      chunks.push(Buffer.from(text, "latin1"));
+      text = "";
+      yield;
+    }
+    text += branch.isArray ? "]" : "}";
+  }
+  yield* write(root);
+  const last = Buffer.from(text, "latin1");
+  return chunks.length === 0 ? last : Buffer.concat([...chunks, last]);
 }
 
 class Selection {
@@ -59,22 +119,29 @@ class Selection {
     steps: readonly PathStep[],
     at: number,
     visitor: SlotVisitor,
-  ): Generator<undefined, void, void> {
+  ): Paused<void> {
     const step = steps[at];
-    if (step === undefined) return visitor.visit(slot);
+    if (step === undefined) {
+      const rest = visitor.visit(slot);
+      if (rest !== undefined) yield* rest;
+      return;
+    }
     const { container } = slot;
     if (container === null) return;
     const isDescent = step.kind === "descent";
     if (isDescent) yield* this.walk(slot, steps, at + 1, visitor);
     const takesAll = isDescent || step.kind === "children" || step.kind === "filter";
-    // The elements of an array are read one by one, because there can be very many.
-    const found = takesAll
-      ? container.isArray
-        ? null
-        : container.slots()
-      : this.from(slot, [step]);
+    // There can be very many children, so those of an array or a large object get slots one by one.
+    const isLarge = !container.isArray && container.id !== 0 && container.size > STEP_CHILDREN;
+    const members =
+      takesAll && isLarge ? yield* childrenInSteps(slot.document.pieces, container) : null;
+    let found: JsonSlot[] | null = null;
+    if (!takesAll) found = this.from(slot, [step]);
+    else if (!isLarge && !container.isArray) found = container.slots();
     for (let next = 0; next < (found?.length ?? container.size); next++) {
-      const child = found?.[next] ?? container.at(next)!;
+      const child = members
+        ? new JsonSlot(slot.document, container, members[next]!)
+        : (found?.[next] ?? container.at(next)!);
       if (takesAll) this.#budget.spend(1);
       if (step.kind !== "filter" || this.#holds(step.condition, child))
         yield* this.walk(child, steps, isDescent ? at : at + 1, visitor);

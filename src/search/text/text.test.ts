@@ -7,7 +7,7 @@ import { documentOf, finish, search, utf8 } from "../index/testing/test-index.ts
 import { parseDefinition } from "../syntax/definition-syntax.ts";
 import { parseSearch } from "../syntax/search-syntax.ts";
 import { LANGUAGES, STEM_GROWTH_MAX, stemOf } from "./stems.ts";
-import { foldCase, foldWord, splitText } from "./words.ts";
+import { foldCase, foldWord, splitText, WordReader } from "./words.ts";
 
 const define = (options: string) =>
   parseDefinition(`${options} SCHEMA t TEXT`.trim().split(" ").map(utf8));
@@ -19,6 +19,21 @@ function finds(options: string, t: string, ...words: string[]): boolean {
   const { shardQuery } = parseSearch(words.map(utf8), definition);
   return search([index.snapshot()], new Map([["a", { t }]]), shardQuery).total === 1;
 }
+
+test.each(["É", "İaȺ", "\u212a"])("a long word of %s is folded while it is read", (letters) => {
+  const [definition, word] = [define(""), utf8(letters.repeat(50_000))];
+  const expected = foldWord(definition, word);
+  const reader = new WordReader();
+  const read = (): string => Buffer.from(reader.word).toString("latin1", 0, reader.length);
+  reader.start(Buffer.from(`${word} ${utf8("E\u0301")}`, "latin1"), "plain");
+  while (reader.length === 0) reader.next();
+  expect(read().startsWith(expected.slice(0, -8_192))).toBe(true);
+  reader.fold(definition);
+  expect(read() === expected).toBe(true);
+  reader.next();
+  reader.fold(definition);
+  expect(read()).toBe(utf8("é"));
+});
 
 describe.each(["", "PLAINTEXT"])("an index with [%s]", (options) => {
   test.each<[text: string, found: string[], missed: string[]]>([

@@ -97,6 +97,8 @@ export class WordReader {
   /** The length of an unfinished word, and the union of its characters' flags. */
   #begunLength = 0;
   #begunFlags = 0;
+  /** The part of a long word that is already in lower case. */
+  #loweredLength = 0;
 
   start(text: Uint8Array, syntax: WordSyntax): void {
     this.#text = text;
@@ -117,6 +119,7 @@ export class WordReader {
       while (at < end && roles[text[at]!] === BETWEEN_WORDS) at++;
       this.from = at;
       this.isUnspaced = false;
+      this.#loweredLength = 0;
     } else if (this.isUnspaced) roles = AFTER_UNSPACED;
     // Most words need only this loop, which is faster than the next.
     for (const stop = Math.min(end, at + word.length - length); at < stop; at++) {
@@ -154,6 +157,13 @@ export class WordReader {
     }
     this.at = at;
     const isFinished = at < end || at >= text.length;
+    if (!isFinished && length > NORMALIZED_BYTES_MAX && (flags & unicode.VARIES) !== 0) {
+      const from = this.#loweredLength;
+      length = this.#loweredLength = this.#put(
+        unicode.lowerCase(word.subarray(from, length)),
+        from,
+      );
+    }
     this.#begunLength = isFinished ? 0 : length;
     this.#begunFlags = isFinished ? 0 : flags;
     this.length = isFinished ? length : 0;
@@ -169,10 +179,16 @@ export class WordReader {
 
   /** Folds the characters beyond ASCII. It is separate, because it is much slower. */
   fold(definition: IndexDefinition): void {
-    const word = folded(definition, this.word.subarray(0, this.length));
-    while (word.length > this.word.length) this.#grow();
-    this.word.set(word);
-    this.length = word.length;
+    const from = this.#loweredLength;
+    const rest = this.word.subarray(from, this.length);
+    this.length = this.#put(from > 0 ? unicode.lowerCase(rest) : folded(definition, rest), from);
+  }
+
+  /** Replaces the end of the word, and returns its new length. */
+  #put(bytes: Uint8Array, from: number): number {
+    while (from + bytes.length > this.word.length) this.#grow();
+    this.word.set(bytes, from);
+    return from + bytes.length;
   }
 }
 
