@@ -94,16 +94,16 @@ test.each(["$", "$..*", "$.members.*"])("%s of a large document is read in small
   tester.run("json.set", "other", "$", "[1]");
   tester.run("json.del", "k", "$.members.m7");
   tester.run("json.arrinsert", "k", "$.items", "0", "true");
-  const expected = String(tester.run("json.get", "k", path));
   const steps = documentIn(tester).selectInSteps!(path);
   const spend = vi.spyOn(PathBudget.prototype, "spend");
-  for (; ; spend.mockClear()) {
-    const { done, value } = steps.next();
+  let step = steps.next();
+  for (; ; step = steps.next()) {
     expect(spend.mock.calls.reduce((sum, [elements]) => sum + elements, 0)).toBeLessThan(1_500);
-    if (done === true)
-      return expect(expected).toContain(`[${value.map((it) => latin1(it)).join()}]`);
+    if (step.done === true) break;
+    spend.mockClear();
     tester.run("json.get", "other");
   }
+  expect(`[${step.value.map((it) => latin1(it)).join()}]`).toBe(tester.run("json.get", "k", path));
 });
 
 test("paths share the parsed document and a budget, of which a short path gets a part", () => {

@@ -474,6 +474,12 @@ export class KeyspaceStore {
     eachRoot(this.arena, ref, (root, height) => this.freeRootLater(root, height));
   }
 
+  /** Like `freeTreesLater`, for a record whose value stays on disk. */
+  freeOffloadedTrees(ref: Ref): void {
+    const version = this.arena.versionIndex(ref);
+    eachRoot(this.arena, ref, (root, height) => this.nodes.freeLater(root, height, version));
+  }
+
   /** Like `freeTreesLater`, for a single tree that no record refers to anymore. */
   freeRootLater(root: number, height: number): void {
     if (this.isTentative) this.undo.push(UndoKind.freeTree, undefined, root, height, 0);

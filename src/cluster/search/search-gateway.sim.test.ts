@@ -524,6 +524,34 @@ test("requests and computations share one deadline", async () => {
   expect(cluster.world.nowMs - sinceMs).toBeLessThan(210);
 });
 
+test("sorting by documents does not keep those that the disk engine has offloaded again", async () => {
+  const cluster = await unsharded(1, "disk");
+  const fields = Array.from({ length: 150 }, (_, at) => [`f${at}`, "value".repeat(20)]).flat();
+  await forKeys(cluster, (key) => ["hset", key, "g", key, ...fields]);
+  const definition = parseDefinition("PREFIX 1 k SCHEMA g TAG".split(" "));
+  const words = ["*", "SORTBY", "g", "DESC", "NOCONTENT", "LIMIT", "0", "2"];
+  const body = encodeShardRequest({ kind: "hits", command: "search", words, counts: null });
+  const { search: gateway } = cluster.nodeOf(1).router;
+  const sort = async (): Promise<string[]> => {
+    const query = gateway.open({ needsQuorum: false, isGone: () => false });
+    const answers = await cluster.world.settle(gateway.queryShards(definition, body, query));
+    return answers.flatMap(linesOf);
+  };
+  await sort();
+  await cluster.world.advance(2_000);
+  slowDown(cluster, { searchMsMax: 60_000 });
+  cluster.iterationMs = 50;
+  const { keyspace } = cluster.replicaAt(1, 1);
+  const [heldBytes, pins] = [new Set<number>(), new Set<number>()];
+  failpoints.reached = (name) => {
+    if (name !== "search.paused") return;
+    heldBytes.add(keyspace.stats().heldBytes);
+    pins.add(keyspace.store.pins.count);
+  };
+  expect(await sort()).toEqual(KEYS.toReversed().slice(0, 2));
+  expect([Math.max(...heldBytes), pins.has(1)]).toEqual([0, true]);
+});
+
 test("queries share the node's memory, which also covers returned vectors", async () => {
   const cluster = await unsharded(1);
   const node = cluster.nodeOf(1);

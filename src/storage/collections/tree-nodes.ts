@@ -77,6 +77,8 @@ export interface NodeHolder {
   /** Nodes created in this generation or earlier may belong to the pinned state. */
   readonly generation: number;
   readonly nodes: HeldNodes;
+  /** It needs no tree that is offloaded with this version index or a lower one, but reloads it. */
+  readonly reloadsUpTo?: number;
 }
 
 /** The nodes that have left their trees and are retained for a pinned state, as parallel arrays. */
@@ -90,6 +92,8 @@ export class HeldNodes {
 interface DetachedTree {
   /** The generation in which the tree was detached from its key. */
   readonly end: number;
+  /** The version index of its record if the tree was only offloaded, and otherwise infinity. */
+  readonly version: number;
   /** The nodes still to be freed, and their heights above the leaves. */
   readonly refs: number[];
   readonly heights: number[];
@@ -340,9 +344,9 @@ export class TreeNodes {
   }
 
   /** Schedules a detached tree to be freed incrementally. Not allowed during tentative writes. */
-  freeLater(root: number, height: number): void {
+  freeLater(root: number, height: number, version: number = Infinity): void {
     strict.invariant?.(this.#tentativeGeneration === -1, "tentative writes free no tree");
-    this.#detached.push({ end: this.generation, refs: [root], heights: [height] });
+    this.#detached.push({ end: this.generation, version, refs: [root], heights: [height] });
   }
 
   /** Whether any trees are waiting for `freeSome`. */
@@ -363,7 +367,7 @@ export class TreeNodes {
       }
       const height = tree.heights.pop()!;
       if (height > 0) this.#pushChildren(tree, ref, height - 1);
-      this.#freeOrRetain(ref, tree.end);
+      this.#freeOrRetain(ref, tree.end, tree.version);
       done++;
     }
     return done;
@@ -461,7 +465,7 @@ export class TreeNodes {
   }
 
   /** Frees a node that left its tree in generation `end`, or retains it for a pin that needs it. */
-  #freeOrRetain(ref: number, end: number): void {
+  #freeOrRetain(ref: number, end: number, version: number = Infinity): void {
     if (this.source !== null && this.isHandle(ref)) {
       this.source.onRemoved(ref);
       // The scan for data to offload does not reach the handles that only pins retain.
@@ -471,6 +475,7 @@ export class TreeNodes {
       const made = this.#generationOf(ref);
       for (const holder of this.#holders) {
         if (made > holder.generation || holder.generation >= end) continue;
+        if (version <= (holder.reloadsUpTo ?? -1)) continue;
         this.heldBytes += this.capacityBytes(ref);
         holder.nodes.refs.push(ref);
         holder.nodes.ends.push(end);

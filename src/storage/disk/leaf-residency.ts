@@ -331,7 +331,7 @@ export class LeafResidency {
       if ((head & FLAG_TIME) !== 0) expiry.unlink(ref);
       if ((head & FLAG_TREE) !== 0) {
         bytes += entriesBytes(arena, ref);
-        this.#store.freeTreesLater(ref);
+        this.#store.freeOffloadedTrees(ref);
       }
       arena.retire(ref);
     }

@@ -368,7 +368,7 @@ export class Residency {
     table.replace(made);
     if (expireAt !== NO_EXPIRY) expiry.replace(ref, made);
     pins.moved(ref, made);
-    if (isTree) store.freeTreesLater(ref);
+    if (isTree) store.freeOffloadedTrees(ref);
     arena.retire(ref);
   }
 }

@@ -39,6 +39,7 @@ export class Pin implements NodeHolder {
    */
   readonly generation: number;
   readonly nodes: HeldNodes = new HeldNodes();
+  reloadsUpTo = -1;
   /**
    * Marks the slots that have migrated here since the pin, or were split off before it. Their
    * records are not part of the state, whatever their versions. Null if there are none. The system
