@@ -28,6 +28,17 @@ export function setV8Options(): void {
   for (const [option, value] of Object.entries(v8Options)) {
     setFlagsFromString(`--${option}=${value}`);
   }
+  allowChangedIteratorResults();
+}
+
+/**
+ * V8 assumes that the `value` of an iterator's result never changes. If any object of that shape
+ * changes, it discards all optimized code that iterates. Loading the HTTP server causes that, by
+ * which time a restart has optimized many functions.
+ */
+function allowChangedIteratorResults(): void {
+  const result: { value: unknown } = [0].values().next();
+  result.value = null;
 }
 
 /** Writes the launcher's compile cache, which Node.js would otherwise do only on a clean exit. */

@@ -95,10 +95,10 @@ export class Segment {
   /** The link of a key is its latest complete row. */
   readonly keys: TermTable = new TermTable(false);
   /** By field: a row and a number, or a row, a longitude and a latitude, for each value. */
-  readonly numbers: (NumberList | undefined)[] = [];
+  readonly numbers: (NumberList | undefined)[];
   /** By numeric field: the minimum and the maximum of each block, which a range can skip. */
-  readonly numberBounds: number[][] = [];
-  readonly vectors: (VectorColumn | undefined)[] = [];
+  readonly numberBounds: number[][];
+  readonly vectors: (VectorColumn | undefined)[];
   /** It includes a row that is being appended. */
   rowCount = 0;
   /** The sum of the sizes of all rows, and of those that are live in any index. */
@@ -114,6 +114,10 @@ export class Segment {
 
   constructor(definition: IndexDefinition) {
     this.definition = definition;
+    // Arrays whose kind of elements changes would make V8 compile `append` again for a new segment.
+    this.numbers = definition.fields.map(() => undefined);
+    this.vectors = definition.fields.map(() => undefined);
+    this.numberBounds = definition.fields.map(() => [Infinity, -Infinity]);
     this.fieldBits = 32 - Math.clz32(Math.max(0, definition.fields.length - 1));
   }
 
@@ -270,10 +274,11 @@ export class Segment {
   }
 
   #widenBounds(field: number, position: number, value: number): void {
-    const bounds = (this.numberBounds[field] ??= []);
+    const bounds = this.numberBounds[field]!;
     const at = 2 * Math.floor(position / BLOCK_VALUES);
-    bounds[at] = Math.min(bounds[at] ?? value, value);
-    bounds[at + 1] = Math.max(bounds[at + 1] ?? value, value);
+    if (at === bounds.length) bounds.push(value, value);
+    bounds[at] = Math.min(bounds[at]!, value);
+    bounds[at + 1] = Math.max(bounds[at + 1]!, value);
   }
 
   *#addWords(
