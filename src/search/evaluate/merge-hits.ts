@@ -45,12 +45,13 @@ export function* mergeHits(
   const best: (readonly Hit[])[] = [];
   for (const list of lists) best.push(yield* sorted(list, byRank, nearest.k, meter));
   const matches = yield* merged(best, byRank, nearest.k, meter);
-  let hits = yield* sorted<Hit>(matches, comparing(order), count, meter);
+  const hits = yield* sorted<Hit>(matches, comparing(order), count, meter);
+  if (nearest.alias !== null) return { total: Math.min(total, nearest.k), hits };
   // Shards send the distance even if it has no alias.
-  if (nearest.alias === null) {
-    hits = hits.map(({ key, score, sortKey, distances, fields }) => {
-      return { key, score, sortKey, distances: distances.slice(1), fields };
-    });
+  const unnamed: Hit[] = [];
+  for (const { key, score, sortKey, distances, fields } of hits) {
+    unnamed.push({ key, score, sortKey, distances: distances.slice(1), fields });
+    if (meter.spend(20)) yield;
   }
-  return { total: Math.min(total, nearest.k), hits };
+  return { total: Math.min(total, nearest.k), hits: unnamed };
 }

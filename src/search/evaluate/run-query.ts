@@ -206,12 +206,13 @@ class QueryRun {
     const k = Math.min(this.total, probe.k, needsOnlyCount ? count : Infinity);
     if (k === 0) return [];
     this.#memory.allocate(k * HIT_BYTES);
-    const target = { field, vector: probe.vector, k, margin, hasAllRows };
+    const target = { field, vector: probe.vector, k, margin, total: this.total, hasAllRows };
     const neighbors = yield* nearestVectors(target, parts, this.#documents);
     const chosen = new Map<number, RowSet>();
     for (const { part, row } of neighbors) {
       if (!chosen.has(part)) chosen.set(part, new Uint32Array(parts[part]!.rows.length));
       addRow(chosen.get(part)!, row);
+      if (this.#meter.spend(5)) yield;
     }
     const scores = new Map<number, SegmentScores | null>();
     for (const [part, rows] of chosen)

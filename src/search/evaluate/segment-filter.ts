@@ -59,8 +59,9 @@ export class SegmentFilter {
     const { segment } = this.terms.view;
     const column = segment.vectors[field];
     if (column === undefined) return null;
-    const rows = new Uint32Array(within.length);
-    yield* this.#collectMarked(HAS_VECTOR, field, within, rows);
+    const isComplete = column.rowCount === segment.rowCount;
+    const rows = isComplete ? within : new Uint32Array(within.length);
+    if (!isComplete) yield* this.#collectMarked(HAS_VECTOR, field, within, rows);
     return { column, rows, keyOf: (row) => segment.keyOf(row) };
   }
 

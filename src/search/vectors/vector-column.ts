@@ -81,6 +81,7 @@ export function rowOf({ isRegular, firstRow, rows }: VectorBlock, entry: number)
 /** Only the last block ever changes, and it keeps its vectors, so a scan can pause. */
 export class VectorColumn {
   readonly blocks: VectorBlock[] = [];
+  rowCount = 0;
   /** Whether a row has several vectors. */
   hasRepeatedRows = false;
   readonly #stride: number;
@@ -102,7 +103,8 @@ export class VectorColumn {
   /** Rows must not decrease. A row can have several vectors. */
   append(row: number, vector: Vector): void {
     let block = this.blocks.at(-1);
-    this.hasRepeatedRows ||= block?.rows[block.count - 1] === row;
+    if (block?.rows[block.count - 1] === row) this.hasRepeatedRows = true;
+    else this.rowCount++;
     if (block === undefined || block.count === this.#blockVectors) {
       block = this.#addBlock(block === undefined ? 1 : this.#blockVectors);
     } else if (block.count === block.rows.length) {

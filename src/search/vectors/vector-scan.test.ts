@@ -76,7 +76,8 @@ class Collection implements DocumentSource {
   }
 
   search(vector: Vector, k: number, margin: number | null = null): Steps<Neighbor[]> {
-    return nearest({ field: this.field, vector, k, margin, hasAllRows: true }, this.parts, this);
+    const [field, total] = [this.field, this.#wanted.length];
+    return nearest({ field, vector, k, margin, total, hasAllRows: true }, this.parts, this);
   }
 
   nearest(query: Vector, k: number, margin: number | null = null): Neighbor[] {

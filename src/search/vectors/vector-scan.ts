@@ -4,7 +4,7 @@ import { invariant } from "../../base/invariant.ts";
 import { limits } from "../../base/limits/limits.ts";
 import type { VectorField } from "../definition.ts";
 import type { DocumentSource, Steps } from "../documents.ts";
-import { addRow, countRows, hasRow, type RowSet } from "../index/row-sets.ts";
+import { addRow, hasRow, type RowSet } from "../index/row-sets.ts";
 import { type BoundsSink, DistanceBounds } from "./distance-bounds.ts";
 import { Heap } from "./heap.ts";
 import { selectRows } from "./selection.ts";
@@ -251,6 +251,8 @@ export interface NearestTarget {
   readonly k: number;
   /** What `marginOf` returns. If it is null, each rank is the distance. */
   readonly margin: number | null;
+  /** The number of rows in all parts. */
+  readonly total: number;
   /** Whether no other shard has rows. */
   readonly hasAllRows: boolean;
 }
@@ -260,11 +262,11 @@ export interface NearestTarget {
  * If only the gateway can tell whether there are few, it returns the best rows by both orders.
  */
 export function* nearest(
-  { field, vector, k, margin, hasAllRows }: NearestTarget,
+  { field, vector, k, margin, total, hasAllRows }: NearestTarget,
   parts: readonly ScanPart[],
   documents: DocumentSource,
 ): Steps<Neighbor[]> {
-  const isFew = margin !== null && !hasMoreRows(parts, limits.searchExactRowsMax);
+  const isFew = margin !== null && total <= limits.searchExactRowsMax;
   const needsRanks = margin !== null && !(isFew && hasAllRows);
   const search = new Search(field, vector, needsRanks ? margin : null, parts, documents);
   if (needsRanks && !isFew) return yield* search.run("rank", k, Infinity);
@@ -273,10 +275,6 @@ export function* nearest(
   const keys = new Set(exact.map(({ key }) => key));
   const ranked = yield* search.run("rank", k, Infinity);
   return [...exact, ...ranked.filter(({ key }) => !keys.has(key))];
-}
-
-function hasMoreRows(parts: readonly ScanPart[], count: number): boolean {
-  return parts.some(({ rows }) => (count -= countRows(rows)) < 0);
 }
 
 /** Returns the rows at a distance of at most `radius`, by ascending distance and then by key. */
