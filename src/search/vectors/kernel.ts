@@ -56,7 +56,7 @@ export function rotatedSizeOf(dimensions: number): number {
   return Math.max(SKETCH_BITS, 1 << (32 - Math.clz32(dimensions - 1)));
 }
 
-/** A query's sketch, followed by the planes of a weight for each bit, and the sum of the weights. */
+/** A query's sketch, followed by the planes of its bits' weights, and the sum of the weights. */
 export interface Probe {
   readonly words: Int32Array;
   readonly weight: number;

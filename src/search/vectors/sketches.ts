@@ -3,13 +3,14 @@
 import type { VectorField } from "../definition.ts";
 import { countRows, type RowSet } from "../index/row-sets.ts";
 import { type Probe, rotatedSizeOf, SKETCH_BITS, sharedKernel } from "./kernel.ts";
-import { isWanted, selectRows } from "./selection.ts";
 import {
   hasSketches,
+  isWanted,
   LENGTH,
   MEASURES,
   rotatable,
   rowOf,
+  selectRows,
   type VectorBlock,
 } from "./vector-column.ts";
 import { lengthOf, type Vector } from "./vector-values.ts";

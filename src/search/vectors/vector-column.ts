@@ -1,6 +1,7 @@
 // The vectors of one field in one segment, rounded to a byte per dimension. Each has the length of
 // its rounding error, from which a scan bounds its distance, and can have a sketch.
 import type { VectorField } from "../definition.ts";
+import { hasRow, type RowSet } from "../index/row-sets.ts";
 import { SKETCH_WORDS, sharedKernel, WINDOW_VECTORS } from "./kernel.ts";
 import { largestOf, lengthOf, scaledToOne, type Vector } from "./vector-values.ts";
 
@@ -76,6 +77,32 @@ export interface VectorBlock {
 /** Returns the row of a vector, usually without a cache miss. */
 export function rowOf({ isRegular, firstRow, rows }: VectorBlock, entry: number): number {
   return isRegular ? firstRow + entry : rows[entry]!;
+}
+
+/** Whether a set has a row, which can be newer than the set. */
+export function isWanted(wanted: RowSet, row: number): boolean {
+  return row >>> 5 < wanted.length && hasRow(wanted, row);
+}
+
+/** Selects the vectors of the wanted rows in the kernel, and returns their number. */
+export function selectRows(
+  { rows, firstRow: first, count, isRegular }: VectorBlock,
+  wanted: RowSet,
+): number {
+  const entries = sharedKernel().selected;
+  let selected = 0;
+  if (!isRegular) {
+    for (let entry = 0; entry < count; entry++)
+      if (isWanted(wanted, rows[entry]!)) entries[selected++] = entry;
+    return selected;
+  }
+  for (let at = first >>> 5; at < wanted.length && 32 * at < first + count; at++) {
+    for (let bits = wanted[at]! | 0; bits !== 0; bits &= bits - 1) {
+      const entry = 32 * at + 31 - Math.clz32(bits & -bits) - first;
+      if (entry >= 0 && entry < count) entries[selected++] = entry;
+    }
+  }
+  return selected;
 }
 
 /** Only the last block ever changes, and it keeps its vectors, so a scan can pause. */

@@ -286,6 +286,19 @@ test.each([65, 512, 1_536])("sketches of %i dimensions are the same without SIMD
   expect(simd![1]!.at(-1)).toBe(19 << 22);
 });
 
+test("large blocks get shelves until there are no more, and the rest counts as untouched", () => {
+  const kernel = new Kernel(true);
+  const room = kernel.untouchedBytes;
+  expect(kernel.allocateSketches(8).buffer.byteLength).toBe(8 * 64);
+  const shelves = Array.from({ length: room / 65_536 }, (_, at) => {
+    expect(kernel.untouchedBytes).toBe(room - at * 65_536);
+    return kernel.allocateSketches(1_024);
+  });
+  expect(new Set(shelves.map(({ byteOffset }) => byteOffset)).size).toBe(4_096);
+  expect(kernel.allocateSketches(1_024).buffer.byteLength).toBe(65_536);
+  expect(kernel.untouchedBytes).toBe(0);
+});
+
 test("ranks are the same in every release", () => {
   const field = sketched(vectorField(100));
   const vectorOf = (step: number): Vector => new Float32Array(100).map((_, at) => (at * step) % 7);

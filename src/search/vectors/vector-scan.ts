@@ -7,9 +7,8 @@ import type { DocumentSource, Steps } from "../documents.ts";
 import { addRow, hasRow, type RowSet } from "../index/row-sets.ts";
 import { type BoundsSink, DistanceBounds } from "./distance-bounds.ts";
 import { Heap } from "./heap.ts";
-import { selectRows } from "./selection.ts";
 import { type FloorSink, SketchProbe } from "./sketches.ts";
-import type { VectorBlock, VectorColumn } from "./vector-column.ts";
+import { selectRows, type VectorBlock, type VectorColumn } from "./vector-column.ts";
 import { distanceOf, type Vector, vectorsOf } from "./vector-values.ts";
 
 /** The vectors of one segment. */
@@ -83,8 +82,12 @@ class SeenRows {
 }
 
 /** Collects the rows that can be among the `k` nearest within a radius. */
-class Candidates implements BoundsSink {
+class Candidates implements BoundsSink, FloorSink {
   readonly byLower = new Heap<Candidate>((a, b) => a.lower < b.lower);
+  readonly postponed: Postponed[] = [];
+  /** The number of rounded vectors that `offer` has read. */
+  refined = 0;
+  readonly #bounds: DistanceBounds;
   readonly #k: number;
   /** The `k` smallest upper bounds, with the largest on top. */
   readonly #uppers = new Heap<number>((a, b) => a > b);
@@ -93,7 +96,8 @@ class Candidates implements BoundsSink {
   part = 0;
   limit: number;
 
-  constructor(k: number, radius: number, parts: readonly ScanPart[]) {
+  constructor(k: number, radius: number, parts: readonly ScanPart[], bounds: DistanceBounds) {
+    this.#bounds = bounds;
     this.#counted = new SeenRows(parts);
     this.#k = k;
     this.limit = radius;
@@ -107,30 +111,13 @@ class Candidates implements BoundsSink {
     if (this.#uppers.size > this.#k) this.#uppers.pop();
     if (this.#uppers.size === this.#k) this.limit = this.#uppers.top!;
   }
-}
 
-/** Likely neighbors lower the limit first. The others wait, because most will then exceed it. */
-class Refiner implements FloorSink {
-  readonly postponed: Postponed[] = [];
-  /** The number of rounded vectors that it has read. */
-  refined = 0;
-  readonly #bounds: DistanceBounds;
-  readonly #candidates: Candidates;
-
-  constructor(bounds: DistanceBounds, candidates: Candidates) {
-    this.#bounds = bounds;
-    this.#candidates = candidates;
-  }
-
-  get limit(): number {
-    return this.#candidates.limit;
-  }
-
+  /** Likely neighbors lower the limit first. The others wait, because most will then exceed it. */
   offer(block: VectorBlock, entry: number, floor: number, isLikely: boolean): void {
     if (isLikely || this.postponed.length === POSTPONED_VECTORS_MAX) {
-      this.#bounds.refine(block, entry, floor, this.#candidates);
+      this.#bounds.refine(block, entry, floor, this);
       this.refined++;
-    } else this.postponed.push({ part: this.#candidates.part, block, entry, floor });
+    } else this.postponed.push({ part: this.part, block, entry, floor });
   }
 }
 
@@ -160,7 +147,7 @@ class Search {
 
   *run(by: "distance" | "rank", k: number, radius: number): Steps<Neighbor[]> {
     if (k === 0) return [];
-    const candidates = new Candidates(k, radius, this.#parts);
+    const candidates = new Candidates(k, radius, this.#parts, this.#bounds);
     yield* by === "rank" ? this.#scanSketches(this.#probe!, candidates) : this.#scan(candidates);
     const best = new Heap<Neighbor>((a, b) => (a[by] === b[by] ? a.key > b.key : a[by] > b[by]));
     const seen = new SeenRows(this.#parts);
@@ -195,16 +182,15 @@ class Search {
 
   *#scanSketches(probe: SketchProbe, candidates: Candidates): Steps<void> {
     const vectorCost = COST.scattered + COST.code * this.#field.dimensions;
-    const refiner = new Refiner(this.#bounds, candidates);
     for (const [part, { column, rows }] of this.#parts.entries()) {
       candidates.part = part;
       for (const block of column.blocks) {
-        refiner.refined = 0;
-        probe.scan(block, rows, refiner);
-        if (this.#isPauseDue(block.count * COST.sketch + refiner.refined * vectorCost)) yield;
+        candidates.refined = 0;
+        probe.scan(block, rows, candidates);
+        if (this.#isPauseDue(block.count * COST.sketch + candidates.refined * vectorCost)) yield;
       }
     }
-    const postponed = refiner.postponed.filter(({ floor }) => floor <= candidates.limit);
+    const postponed = candidates.postponed.filter(({ floor }) => floor <= candidates.limit);
     for (let at = 0; at < postponed.length; at++) {
       if (at % PREFETCHED_VECTORS === 0) {
         for (const { block, entry } of postponed.slice(at, at + PREFETCHED_VECTORS))
