@@ -1,6 +1,5 @@
 // Scores the matches of one segment. Only words add to a score. A row's sum is taken in an order
 // that depends only on the query and the document, so it is the same in any segment or shard.
-import type { TextField } from "../definition.ts";
 import type { Steps } from "../documents.ts";
 import { addRow, countBits, countRows, lowestBit, type RowSet } from "../index/row-sets.ts";
 import { REPEATS, WORDS } from "../index/segment.ts";
@@ -209,16 +208,18 @@ export class SegmentScores {
     const { segment } = terms.view;
     const { rows, places } = OccurrenceReader;
     const fieldMask = (1 << segment.fieldBits) - 1;
-    const weightOf = (at: number): number =>
-      group.fields?.[at] === 0 ? 0 : (segment.definition.fields[at] as TextField).weight;
+    const weights = segment.definition.fields.map((field, at) =>
+      field.type === "TEXT" && group.fields?.[at] !== 0 ? field.weight : 0,
+    );
     const add = (count: number): void => {
-      for (let at = 0; at < count; at++) this.#count(rows[at]!, weightOf(places[at]! & fieldMask));
+      for (let at = 0; at < count; at++)
+        this.#count(this.#rankOf(rows[at]!), weights[places[at]! & fieldMask]!, 1);
     };
     for (const term of group.terms) {
       let rest: RowSet | null = within;
       if (isFrequent(segment, term)) {
         const directory = yield* directoryOf(segment, term, terms.meter);
-        rest = this.#countSingles(directory, within, weightOf(directory.field));
+        rest = this.#countKnown(directory, within, weights[directory.field]!);
         const visited = this.#blocks.length + Math.min(sums.length, segment.terms.rowsOf(term));
         if (terms.meter.spend(40 + visited)) yield;
       }
@@ -229,24 +230,34 @@ export class SegmentScores {
     if (terms.meter.spend(touched)) yield;
   }
 
-  /** Counts the rows that have a term once. Returns its other rows, or null if it has none. */
-  #countSingles({ rows, singles }: Directory, within: RowSet, weight: number): RowSet | null {
+  /** Uses the counts of a directory. Returns the rows that must be decoded, or null for none. */
+  #countKnown({ rows, ones, twos }: Directory, within: RowSet, weight: number): RowSet | null {
     let rest: RowSet | null = null;
     for (const block of this.#blocks) {
       const common = within[block]! & rows[block]!;
       if (common === 0) continue;
-      let bits = common & singles[block]!;
+      const one = ones[block]! | 0;
+      const two = twos[block]! | 0;
+      let bits = common & (one | two);
       if (bits !== common) (rest ??= this.#emptySet())[block] = common ^ bits;
-      for (; bits !== 0; bits &= bits - 1) this.#count(32 * block + lowestBit(bits), weight);
+      const first = this.#ranks[block]!;
+      const matches = this.#matches[block]! | 0;
+      for (; bits !== 0; bits &= bits - 1) {
+        const bit = lowestBit(bits);
+        const times = ((one >>> bit) & 1) + 2 * ((two >>> bit) & 1);
+        this.#count(first + countBits(matches & ~(-1 << bit)), weight, times);
+      }
     }
     return rest;
   }
 
-  #count(row: number, weight: number): void {
+  /** Adds a weight up to three times. A product could round differently from decoded occurrences. */
+  #count(rank: number, weight: number, times: number): void {
     if (!(weight > 0)) return;
-    const rank = this.#rankOf(row);
-    if (this.#frequencies[rank] === 0) this.#touched[this.#touchedCount++] = rank;
-    this.#frequencies[rank]! += weight;
+    let frequency = this.#frequencies[rank]!;
+    if (frequency === 0) this.#touched[this.#touchedCount++] = rank;
+    for (let left = times; left > 0; left--) frequency += weight;
+    this.#frequencies[rank] = frequency;
   }
 
   /** Returns the inverse document frequency. */

@@ -10,7 +10,7 @@ import type { TermTable } from "./term-table.ts";
 
 /** A reader decodes this many occurrences without a pause. */
 const DECODED_MAX = 32_768;
-/** A segment has at most this many directories, each of which takes three bits per row. */
+/** A segment has at most this many directories, each of which takes four bits per row. */
 const DIRECTORIES_MAX = 128;
 
 /** Reads the occurrences that a term has at the reader's creation, in a set of rows. */
@@ -92,8 +92,12 @@ export class OccurrenceReader {
 /** It covers at least the rows of the query that asked for it, including dead ones. */
 export interface Directory {
   rows: RowSet;
-  /** The rows that have the term only once, and in `field`. Scores need not decode them. */
-  singles: RowSet;
+  /**
+   * Two bits per row count its occurrences, so that scores need not decode them. The count is 0 if
+   * it exceeds 3, or if one of them is not in `field`.
+   */
+  ones: RowSet;
+  twos: RowSet;
   field: number;
   /** For each 32 rows with an occurrence, the offset of the first place. */
   offsets: Int32Array;
@@ -117,7 +121,7 @@ export function frequentRowsMin(): number {
 
 /** Returns the most that the directories of a segment can take, whichever queries arrive. */
 export function directoryBytesOf({ terms, rowCount }: Segment): number {
-  return Math.min(terms.frequentCount, DIRECTORIES_MAX) * 3 * 4 * ((rowCount + 31) >>> 5);
+  return Math.min(terms.frequentCount, DIRECTORIES_MAX) * 4 * 4 * ((rowCount + 31) >>> 5);
 }
 
 /** Returns the directory of a term, and adds the occurrences that it lacks. */
@@ -127,7 +131,8 @@ export function* directoryOf(segment: Segment, term: number, meter: Meter): Step
   if (known.size === 0) directories.set(segment, known);
   const directory = known.get(term) ?? {
     rows: new Uint32Array(0),
-    singles: new Uint32Array(0),
+    ones: new Uint32Array(0),
+    twos: new Uint32Array(0),
     field: -1,
     offsets: new Int32Array(0),
     at: terms.endOf(term),
@@ -141,7 +146,8 @@ export function* directoryOf(segment: Segment, term: number, meter: Meter): Step
     const blocks = (segment.rowCount + 31) >>> 5;
     if (directory.rows.length < blocks) {
       directory.rows = extended(directory.rows, new Uint32Array(blocks));
-      directory.singles = extended(directory.singles, new Uint32Array(blocks));
+      directory.ones = extended(directory.ones, new Uint32Array(blocks));
+      directory.twos = extended(directory.twos, new Uint32Array(blocks));
       directory.offsets = extended(directory.offsets, new Int32Array(blocks));
     }
     if (directory.at >= end) return directory;
@@ -161,6 +167,7 @@ function extend(directory: Directory, { terms, fieldBits }: Segment, term: numbe
     allRows = new Uint32Array(2 * directory.rows.length).fill(-1);
   const reader = new OccurrenceReader(terms, term, allRows, null);
   [reader.at, reader.row] = [directory.at, directory.row];
+  const { ones, twos } = directory;
   const count = reader.read();
   [directory.at, directory.row] = [reader.at, reader.row];
   for (let at = 0; at < count; at++) {
@@ -168,8 +175,11 @@ function extend(directory: Directory, { terms, fieldBits }: Segment, term: numbe
     const field = places[at]! & ((1 << fieldBits) - 1);
     if (directory.field < 0) directory.field = field;
     if (directory.rows[row >>> 5] === 0) directory.offsets[row >>> 5] = offsets[at]!;
-    if (hasRow(directory.rows, row)) deleteRow(directory.singles, row);
-    else if (field === directory.field) addRow(directory.singles, row);
+    const known = Number(hasRow(ones, row)) + 2 * Number(hasRow(twos, row));
+    const isCounted = field === directory.field && (known > 0 || !hasRow(directory.rows, row));
+    const next = isCounted ? known + 1 : 0;
+    (next & 1 ? addRow : deleteRow)(ones, row);
+    (next & 2 ? addRow : deleteRow)(twos, row);
     addRow(directory.rows, row);
   }
   return count;
