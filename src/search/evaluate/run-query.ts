@@ -179,6 +179,7 @@ class QueryRun {
         const textCost = typeof sortKey === "string" ? 20 + (sortKey.length >> 4) : 0;
         if (this.#meter.spend((isKept ? 40 : 6) + textCost)) yield;
       }
+      scores?.release();
     }
     yield* this.#sortPending();
     return this.#best;

@@ -37,6 +37,15 @@ function logarithm(value: number): number {
   return exponent * Math.LN2 + 2 * ratio * sum;
 }
 
+/** The memory of the last scores that were released. Allocating it again would cause collections. */
+let spareBuffer: ArrayBuffer | null = null;
+
+function takeBuffer(bytes: number): ArrayBuffer {
+  const spare = spareBuffer;
+  spareBuffer = null;
+  return spare !== null && spare.byteLength >= bytes ? spare : new ArrayBuffer(bytes);
+}
+
 /** The *rank* of a match is the number of matches before it. */
 export class SegmentScores {
   /** By rank: the row, and its sum without the factor of the definition. */
@@ -55,7 +64,8 @@ export class SegmentScores {
   readonly #frequencies: Float64Array;
   readonly #touched: Int32Array;
   #touchedCount = 0;
-  #spare: RowSet | null = null;
+  /** It holds the rows that a term must decode, and finally those of `best`. */
+  readonly #subset: RowSet;
 
   constructor(filter: SegmentFilter, scorer: Scorer, counts: TermCounts, matches: RowSet) {
     this.#filter = filter;
@@ -63,14 +73,14 @@ export class SegmentScores {
     this.#counts = counts;
     this.#matches = matches;
     const total = countRows(matches);
-    // One buffer is much cheaper than six.
-    const buffer = new ArrayBuffer(32 * total + matches.byteLength);
-    this.#sums = new Float64Array(buffer, 0, total);
+    const buffer = takeBuffer(32 * total + 2 * matches.byteLength);
+    this.#sums = new Float64Array(buffer, 0, total).fill(0);
     this.#norms = new Float64Array(buffer, 8 * total, total);
-    this.#frequencies = new Float64Array(buffer, 16 * total, total);
+    this.#frequencies = new Float64Array(buffer, 16 * total, total).fill(0);
     this.#rows = new Int32Array(buffer, 24 * total, total);
     this.#touched = new Int32Array(buffer, 28 * total, total);
-    this.#ranks = new Int32Array(buffer, 32 * total);
+    this.#ranks = new Int32Array(buffer, 32 * total, matches.length);
+    this.#subset = new Uint32Array(buffer, 32 * total + matches.byteLength, matches.length);
     this.#listMatches();
     this.#readNorms();
   }
@@ -97,15 +107,16 @@ export class SegmentScores {
       top[at] = sum;
     }
     const least = scale(top[count - 1]!);
-    const found = this.#emptySet();
+    const found = this.#subset.fill(0);
     for (let rank = 0; rank < sums.length; rank++) {
       if (scale(sums[rank]!) >= least) addRow(found, rows[rank]!);
     }
     return found;
   }
 
-  #emptySet(): RowSet {
-    return this.#spare?.fill(0) ?? (this.#spare = new Uint32Array(this.#matches.length));
+  /** Neither the scores nor the result of `best` may be used afterward. The call is optional. */
+  release(): void {
+    spareBuffer = this.#sums.buffer as ArrayBuffer;
   }
 
   #listMatches(): void {
@@ -239,7 +250,7 @@ export class SegmentScores {
       const one = ones[block]! | 0;
       const two = twos[block]! | 0;
       let bits = common & (one | two);
-      if (bits !== common) (rest ??= this.#emptySet())[block] = common ^ bits;
+      if (bits !== common) (rest ??= this.#subset.fill(0))[block] = common ^ bits;
       const first = this.#ranks[block]!;
       const matches = this.#matches[block]! | 0;
       for (; bits !== 0; bits &= bits - 1) {
