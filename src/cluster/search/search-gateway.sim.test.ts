@@ -524,7 +524,7 @@ test("requests and computations share one deadline", async () => {
   expect(cluster.world.nowMs - sinceMs).toBeLessThan(210);
 });
 
-test("sorting by documents does not keep those that the disk engine has offloaded again", async () => {
+test("sorting by documents does not keep those that were offloaded again", async () => {
   const cluster = await unsharded(1, "disk");
   const fields = Array.from({ length: 150 }, (_, at) => [`f${at}`, "value".repeat(20)]).flat();
   await forKeys(cluster, (key) => ["hset", key, "g", key, ...fields]);

@@ -141,7 +141,7 @@ export class Pieces {
     return branch.isArray ? children : children.sort(byOrder);
   }
 
-  /** Appends up to `count` further children, in the order of their keys. False means none is left. */
+  /** Appends up to `count` further children in key order, and returns whether more are left. */
   readChildren({ id, isArray, edge }: JsonBranch, children: Piece[], count: number): boolean {
     const map = this.#map;
     const prefix = packInteger(id);

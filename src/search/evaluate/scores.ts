@@ -37,7 +37,7 @@ function logarithm(value: number): number {
   return exponent * Math.LN2 + 2 * ratio * sum;
 }
 
-/** The memory of the last scores that were released. Allocating it again would cause collections. */
+/** The memory of the last released scores. Allocating it each time causes garbage collections. */
 let spareBuffer: ArrayBuffer | null = null;
 
 function takeBuffer(bytes: number): ArrayBuffer {
@@ -60,7 +60,7 @@ export class SegmentScores {
   readonly #ranks: Int32Array;
   /** By rank: the part of the scorer's formula that depends on the document's length. */
   readonly #norms: Float64Array;
-  /** By rank: the weighted occurrences of the current group. `#touched` lists the ranks with any. */
+  /** By rank: the weighted occurrences of the current group. `#touched` lists those above 0. */
   readonly #frequencies: Float64Array;
   readonly #touched: Int32Array;
   #touchedCount = 0;
@@ -95,7 +95,7 @@ export class SegmentScores {
     return this.#sums[this.#rankOf(row)]!;
   }
 
-  /** Returns the matches that may be among the `count` best after `scale`, which keeps the order. */
+  /** Returns the matches that may be among the `count` best after the monotonic `scale`. */
   best(count: number, scale: (sum: number) => number): RowSet {
     const [rows, sums] = [this.#rows, this.#sums];
     const top = new Float64Array(count);
@@ -262,7 +262,7 @@ export class SegmentScores {
     return rest;
   }
 
-  /** Adds a weight up to three times. A product could round differently from decoded occurrences. */
+  /** Adds a weight repeatedly, because a product could round differently. */
   #count(rank: number, weight: number, times: number): void {
     if (!(weight > 0)) return;
     let frequency = this.#frequencies[rank]!;

@@ -38,7 +38,7 @@ export class PinnedDatabase {
     this.#nowMs = store.nowMs;
     this.#cursor = new TableCursor(store.arena, store.table);
     this.#pin = store.pins.add(store.writeIndex, [this.#database], [number]);
-    // A record is found again after each pause. One that has not changed has no before-image either.
+    // A record is found again after each pause. An unchanged one has no before-image either.
     this.#pin.reloadsUpTo = this.#pin.index;
     this.#ahead = new KeyReadAhead(store, this.#pin, false);
   }
