@@ -60,7 +60,13 @@ export function compare(
 ): usize {
   const p0 = v128.load(probe), p1 = v128.load(probe, 16);
   const p2 = v128.load(probe, 32), p3 = v128.load(probe, 48);
-  // Without a branch on the sketches, their cache misses overlap.
+  // WebAssembly cannot prefetch, but the cache misses of such a short loop overlap. In a dense
+  // list, the processor prefetches the sketches itself.
+  let touched = 0;
+  for (let at = list; count < 512 && at < list + 2 * count; at += 2) {
+    touched ^= load<i32>(sketches + (<u32>load<u16>(at) << 6));
+  }
+  store<i32>(out, touched);
   let end = out;
   for (const listEnd = list + 2 * count; list < listEnd; list += 2) {
     const position = <u32>load<u16>(list);
