@@ -23,6 +23,9 @@ import type { StoredDatabase } from "../../storage/tables/database.ts";
 import type { Shard } from "../shard.ts";
 
 export const TOO_LARGE = "ERR the search result is too large: use LIMIT or RETURN to get less";
+const TOO_MUCH_TO_SORT =
+  "ERR the values to sort or group by are too large: match fewer documents, or declare the " +
+  "field of SORTBY as SORTABLE";
 
 /** A key's leaf and its value are read one after the other, and either can be offloaded again. */
 const FETCH_ROUNDS_MAX = 4;
@@ -187,7 +190,7 @@ export class PinnedDocuments implements DocumentSource {
 
   #spend(bytes: number): void {
     this.#bytesLeft -= bytes;
-    if (this.#bytesLeft < 0) throw new SearchError(TOO_LARGE);
+    if (this.#bytesLeft < 0) throw new SearchError(this.#isReturned ? TOO_LARGE : TOO_MUCH_TO_SORT);
     if (this.#isReturned) this.#memory.allocate(VALUE_BYTES + bytes);
   }
 }

@@ -575,6 +575,22 @@ test("queries share the node's memory, which also covers returned vectors", asyn
   expect(await ask()).toHaveLength(1);
 });
 
+test("sorting by too many stored values fails with advice that helps", async () => {
+  const cluster = await unsharded(1);
+  const { search: gateway } = cluster.nodeOf(1).router;
+  await forKeys(cluster, (key) => ["hset", key, "v", key.padEnd(100, "v")]);
+  const words = ["*", "NOCONTENT", "SORTBY", "v", "LIMIT", "0", "1"];
+  const body = encodeShardRequest({ kind: "hits", command: "search", words, counts: null });
+  const ask = (field: string) => {
+    const definition = parseDefinition(`PREFIX 1 k SCHEMA ${field}`.split(" "));
+    const query = gateway.open({ needsQuorum: false, isGone: () => false });
+    return cluster.world.settle(gateway.queryShards(definition, body, query));
+  };
+  changeLimits({ searchReplyBytesMax: 600 });
+  await expect(ask("v TEXT")).rejects.toThrow(/match fewer documents, or .* as SORTABLE$/);
+  expect(await ask("v TEXT SORTABLE")).toHaveLength(1);
+});
+
 test("a query starts again if a snapshot replaces the state that it reads", async () => {
   const cluster = await unsharded(3);
   const [leader, expected] = [cluster.leader(), await fill(cluster)];
