@@ -2,8 +2,9 @@
 import { limits } from "../../base/limits/limits.ts";
 import type { IndexDefinition } from "../definition.ts";
 import { SearchError } from "../documents.ts";
-import type { LoadedField, Order, Query, QueryNode, ShardQuery } from "../query.ts";
+import type { LoadedField, Order, Query, ShardQuery } from "../query.ts";
 import { fieldNamed, loadedField, type QueryOptions } from "../syntax/query-options.ts";
+import { distanceAliases } from "../syntax/query-syntax.ts";
 import { shown } from "../syntax/word-reader.ts";
 import { compileExpression, type Expression } from "./expression.ts";
 import { type Converter, jsonConverter, textConverter } from "./loaded-values.ts";
@@ -90,12 +91,6 @@ function withSortLimits(steps: readonly Clause[]): Clause[] {
   return result;
 }
 
-function aliasesOf(node: QueryNode): (string | null)[] {
-  if ("children" in node) return node.children.flatMap(aliasesOf);
-  if ("child" in node) return aliasesOf(node.child);
-  return node.kind === "vectorRange" ? [node.alias] : [];
-}
-
 /** Follows the properties that exist at each step, and collects those that come from documents. */
 class Properties {
   /** The attributes that the steps read, by the name of their property. */
@@ -111,7 +106,7 @@ class Properties {
     this.#definition = definition;
     this.#clauses = clauses;
     const score = clauses.addsScores ? SCORE : null;
-    this.yielded = [score, query.nearest?.alias ?? null, ...aliasesOf(query.filter)];
+    this.yielded = [score, ...distanceAliases(query)];
     this.#computed = new Set(this.yielded);
   }
 

@@ -1,5 +1,5 @@
 // Runs a query on one shard's snapshot: filters, scores, selects the first hits, and loads them.
-import type { VectorField } from "../definition.ts";
+import type { Field, VectorField } from "../definition.ts";
 import type { DocumentSource, Steps } from "../documents.ts";
 import { firstText } from "../index/field-values.ts";
 import { addRow, countRows, nextRow, type RowSet, sampleOf } from "../index/row-sets.ts";
@@ -112,8 +112,8 @@ class QueryRun {
   readonly #documents: DocumentSource;
   readonly #meter: Meter;
   readonly #memory: QueryMemory;
-  /** Whether sort keys are only in the documents. */
-  readonly #sortsByDocument: boolean;
+  /** The field to sort by, if its values are only in the documents. */
+  readonly #storedSortField: Field | null;
   /** The first hits so far, and candidates that may displace some of them. */
   #best: readonly Candidate[] = [];
   #pending: Candidate[] = [];
@@ -134,8 +134,8 @@ class QueryRun {
     this.#memory = memory;
     const { order } = request;
     const field = order.by === "field" ? snapshot.definition.fields[order.field]! : null;
-    this.#sortsByDocument =
-      field !== null && !field.isSortable && !(field.type === "NUMERIC" && field.isIndexed);
+    const isInIndex = field?.isSortable || (field?.type === "NUMERIC" && field.isIndexed);
+    this.#storedSortField = isInIndex ? null : field;
   }
 
   /** Gives a hit of an earlier round its current score, so that it keeps its place among ties. */
@@ -169,8 +169,8 @@ class QueryRun {
         rows = scores.best(count, (sum) => this.#scaled(sum));
       for (let row = nextRow(rows, 0); row >= 0; row = nextRow(rows, row + 1)) {
         const score = this.#scoreOf(scores, row);
-        const sortKey = this.#sortsByDocument
-          ? yield* this.#readSortKey(filter.terms.view.segment.keyOf(row))
+        const sortKey = this.#storedSortField
+          ? yield* this.#readSortKey(this.#storedSortField, filter.terms.view.segment.keyOf(row))
           : this.#sortKeyOf(filter, row, null);
         const isSkipped = after !== undefined && !this.#follows(after, filter, row, score, sortKey);
         if (isSkipped) this.skipped++;
@@ -221,8 +221,8 @@ class QueryRun {
     const candidates: Candidate[] = [];
     for (const { part, row, key, distance, rank } of neighbors) {
       const { filter } = parts[part]!;
-      const sortKey = this.#sortsByDocument
-        ? yield* this.#readSortKey(key)
+      const sortKey = this.#storedSortField
+        ? yield* this.#readSortKey(this.#storedSortField, key)
         : this.#sortKeyOf(filter, row, isByDistance ? distance : null);
       const score = this.#scoreOf(scores.get(part)!, row);
       const raised = rank === distance ? undefined : rank;
@@ -277,10 +277,8 @@ class QueryRun {
     return distance ?? filter.distances.get(order.alias)?.get(row) ?? null;
   }
 
-  *#readSortKey(key: string): Steps<SortKey> {
-    const { order } = this.#request;
-    const field = order.by === "field" ? this.#snapshot.definition.fields[order.field]! : null;
-    if (field === null || field.type === "VECTOR") return null;
+  *#readSortKey(field: Field, key: string): Steps<SortKey> {
+    if (field.type === "VECTOR") return null;
     const text = firstText(field, yield* this.#documents.load(key));
     if (this.#meter.spend(300)) yield;
     if (text === null || field.type !== "NUMERIC") return text;

@@ -27,10 +27,8 @@ type Field = readonly [name: string, value: Uint8Array];
 type Fragment = [first: number, end: number];
 
 /** What happens to one value. */
-interface Task {
+interface Task extends Markup {
   readonly fields: readonly number[];
-  readonly tags: Tags | null;
-  readonly summary: Summary | null;
 }
 
 /** Collects text. One long chain of strings would take many times the memory of its bytes. */
@@ -97,15 +95,10 @@ export class Highlighter {
 
   #taskOf(name: string): Task | null {
     const fields = this.#texts.get(this.#paths.get(name) ?? name);
-    const [tags, summary] = [this.#markup.tags, this.#markup.summary];
-    const isChosen = (part: Tags | Summary | null) =>
-      part !== null && (part.names?.has(name) ?? true);
-    if (fields === undefined || !(isChosen(tags) || isChosen(summary))) return null;
-    return {
-      fields,
-      tags: isChosen(tags) ? tags : null,
-      summary: isChosen(summary) ? summary : null,
-    };
+    const ifChosen = <Part extends Tags | Summary>(part: Part | null): Part | null =>
+      part?.names?.has(name) === false ? null : part;
+    const [tags, summary] = [ifChosen(this.#markup.tags), ifChosen(this.#markup.summary)];
+    return fields === undefined || (tags ?? summary) === null ? null : { fields, tags, summary };
   }
 
   /** Before dialect 3, a JSON string has no quotes, so only its form tells it from an array. */

@@ -13,13 +13,13 @@ import type { LateReply } from "../../core/deferred-replies.ts";
 import type { Session } from "../../core/session.ts";
 import { type Cursor, Cursors } from "./cursors.ts";
 import { queryWordsOf } from "./default-dialect.ts";
+import { emptyList, endResults, label, startResults } from "./result-frame.ts";
 import {
   encodeReply,
   fetchHits,
   findIndex,
   queryOf,
   READS_INDEX,
-  runSteps,
   searchCommand,
   wordsOf,
 } from "./run-query.ts";
@@ -41,36 +41,15 @@ function* writeRow(row: Row, reply: ReplyWriter): Steps<void> {
 }
 
 function* writeRows(total: number, rows: readonly Row[], reply: ReplyWriter): Steps<void> {
-  const isResp3 = reply.protocol === 3;
-  if (isResp3) {
-    reply.map(5);
-    reply.simple("attributes");
-    reply.array(0);
-    reply.simple("format");
-    reply.simple("STRING");
-    reply.simple("results");
-    reply.array(rows.length);
-  } else {
-    reply.array(1 + rows.length);
-    reply.integer(total);
-  }
+  startResults(total, rows.length, 1, reply);
   for (const row of rows) {
-    if (isResp3) {
-      reply.map(2);
-      reply.simple("extra_attributes");
-    }
+    if (reply.protocol === 3) reply.map(2);
+    label("extra_attributes", reply);
     yield* writeRow(row, reply);
-    if (isResp3) {
-      reply.simple("values");
-      reply.array(0);
-    }
+    emptyList("values", reply);
     yield;
   }
-  if (!isResp3) return;
-  reply.simple("total_results");
-  reply.integer(total);
-  reply.simple("warning");
-  reply.array(0);
+  endResults(total, reply);
 }
 
 /** A larger `COUNT` is no error, because the other rows follow on the next page. */
@@ -114,7 +93,8 @@ async function aggregate(session: Session, args: Args): Promise<LateReply> {
   if (session.server.level.supports("facets")) words.splice(1, 0, TYPED);
   const request = parseAggregate(words, index.definition);
   const hits = await fetchHits(session, index, "aggregate", words, request.shardQuery);
-  const result = await runSteps(session, runPipeline(request, hits, queryOf(session).memory));
+  const query = queryOf(session);
+  const result = await query.run(runPipeline(request, hits, query.memory));
   const { rows } = result;
   // In RESP2, Redis writes the count as soon as it has the first row.
   const total =
@@ -127,7 +107,7 @@ async function aggregate(session: Session, args: Args): Promise<LateReply> {
     return encodeReply(session, (reply) => writeRows(total, rows, reply));
   }
   const fitsPage = rows.length < pageSize(request.cursor);
-  const bytes = fitsPage ? 0 : await runSteps(session, detachRows(rows));
+  const bytes = fitsPage ? 0 : await query.run(detachRows(rows));
   const cursor = {
     ...request.cursor,
     indexId: index.id,
@@ -136,7 +116,7 @@ async function aggregate(session: Session, args: Args): Promise<LateReply> {
     bytes,
     position: 0,
   };
-  const id = fitsPage ? 0 : session.server.get(Cursors).open(cursor, queryOf(session).memory);
+  const id = fitsPage ? 0 : session.server.get(Cursors).open(cursor, query.memory);
   return readPage(session, id, cursor, total);
 }
 

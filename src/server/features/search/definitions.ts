@@ -1,6 +1,5 @@
 // The commands that create, change and drop indexes and their aliases.
 import { DbError } from "../../../base/errors.ts";
-import { UPGRADE_REQUIRED } from "../../../base/features.ts";
 import { limits } from "../../../base/limits/limits.ts";
 import { SYNTAX_ERROR } from "../../../commands/errors.ts";
 import type { Args } from "../../../resp/args.ts";
@@ -13,7 +12,14 @@ import type { SessionCommand } from "../../core/command-entry.ts";
 import type { Session } from "../../core/session.ts";
 import { IndexCatalog, type NamedIndex } from "./catalog.ts";
 import { deleteDocuments } from "./delete-documents.ts";
-import { findIndex, requireAccess, searchCommand, UNKNOWN_INDEX, wordsOf } from "./run-query.ts";
+import {
+  findIndex,
+  requireAccess,
+  requireFeature,
+  searchCommand,
+  UNKNOWN_INDEX,
+  wordsOf,
+} from "./run-query.ts";
 
 const NO_ALIAS_TARGET = `${UNKNOWN_INDEX} (or name is an alias itself)`;
 /** Redis OM for .NET ignores the error of a drop only with this capital letter. */
@@ -56,10 +62,8 @@ const create: Change = async (session, args, catalog) => {
   const [name, definition] = [newNameOf(args), parseDefinition(wordsOf(args, 2))];
   requireAccess(session, args, definition, false);
   const hasTextOptions = definition.isPlainText ?? definition.language !== undefined;
-  if (hasTextOptions && !session.server.level.supports("textOptions"))
-    throw new SearchError(UPGRADE_REQUIRED);
-  if (definition.skipsInvalid && !session.server.level.supports("indexFailures"))
-    throw new SearchError(UPGRADE_REQUIRED);
+  if (hasTextOptions) requireFeature(session, "textOptions");
+  if (definition.skipsInvalid) requireFeature(session, "indexFailures");
   await catalog.change((id) => {
     if (catalog.find(name) !== undefined) throw new SearchError("Index already exists");
     // An application that only reads may still ensure at its start that the index exists.

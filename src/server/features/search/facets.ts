@@ -1,5 +1,4 @@
 // KV.FACETS and FT.TAGVALS, which list the values of fields from the index.
-import { UPGRADE_REQUIRED } from "../../../base/features.ts";
 import { formatScore } from "../../../commands/sorted-sets/scores.ts";
 import type { Args } from "../../../resp/args.ts";
 import { SearchError } from "../../../search/documents.ts";
@@ -10,16 +9,19 @@ import type { SessionCommand } from "../../core/command-entry.ts";
 import type { LateReply } from "../../core/deferred-replies.ts";
 import type { Session } from "../../core/session.ts";
 import { queryWordsOf } from "./default-dialect.ts";
-import { encodeReply, fetchHits, findIndex, READS_INDEX, searchCommand } from "./run-query.ts";
-
-function requireFacets({ server }: Session): void {
-  if (!server.level.supports("facets")) throw new SearchError(UPGRADE_REQUIRED);
-}
+import {
+  encodeReply,
+  fetchHits,
+  findIndex,
+  READS_INDEX,
+  requireFeature,
+  searchCommand,
+} from "./run-query.ts";
 
 async function facets(session: Session, args: Args): Promise<LateReply> {
   const [index, words] = [findIndex(session, args), queryWordsOf(session, args)];
   const request = parseFacets(words, index.definition);
-  requireFacets(session);
+  requireFeature(session, "facets");
   const found = await fetchHits(session, index, "facets", words, request.shardQuery);
   return encodeReply(session, function* (reply) {
     reply.array(2);
@@ -44,7 +46,7 @@ async function tagValues(session: Session, args: Args): Promise<LateReply> {
   if (field?.type !== "TAG") throw new SearchError(field ? "Not a tag field" : "No such field");
   const words = ["*", "FIELDS", "1", field.name];
   const { shardQuery } = parseFacets(words, index.definition);
-  requireFacets(session);
+  requireFeature(session, "facets");
   const list = (await fetchHits(session, index, "facets", words, shardQuery)).facets![0]!;
   return encodeReply(session, function* (reply) {
     reply.set(list.length);

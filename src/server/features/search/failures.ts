@@ -1,5 +1,4 @@
 // KV.INDEXFAILURES, which lists the documents with values that an index could not take.
-import { UPGRADE_REQUIRED } from "../../../base/features.ts";
 import { limits } from "../../../base/limits/limits.ts";
 import { SYNTAX_ERROR } from "../../../commands/errors.ts";
 import type { Args } from "../../../resp/args.ts";
@@ -11,8 +10,8 @@ import { family, writeBytes } from "../../commands/family.ts";
 import type { SessionCommand } from "../../core/command-entry.ts";
 import type { LateReply } from "../../core/deferred-replies.ts";
 import type { Session } from "../../core/session.ts";
-import { askShards, encodeReply, findIndex, READS_INDEX } from "./run-query.ts";
-import { runSteps, searchCommand, wordsOf } from "./run-query.ts";
+import { askShards, encodeReply, findIndex, queryOf, READS_INDEX } from "./run-query.ts";
+import { requireFeature, searchCommand, wordsOf } from "./run-query.ts";
 
 const DEFAULT_COUNT = 100;
 
@@ -22,10 +21,10 @@ async function listFailures(session: Session, args: Args): Promise<LateReply> {
     ? reader.integer("COUNT", 0, limits.searchListedFailuresMax)
     : DEFAULT_COUNT;
   if (!reader.isDone) throw new SearchError(SYNTAX_ERROR);
-  if (!session.server.level.supports("indexFailures")) throw new SearchError(UPGRADE_REQUIRED);
+  requireFeature(session, "indexFailures");
   const answers = await askShards(session, index, { kind: "failures", count });
   const lists = answers.map((answer) => decodeJson(answer) as FailureList);
-  const { total, first } = await runSteps(session, mergeFailures(lists, count));
+  const { total, first } = await queryOf(session).run(mergeFailures(lists, count));
   return encodeReply(session, function* (reply) {
     reply.array(2);
     reply.integer(total);

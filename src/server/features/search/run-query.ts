@@ -1,5 +1,6 @@
 // What the search commands share: finding an index, querying its shards, and replying in steps.
 import { DbError } from "../../../base/errors.ts";
+import { type ClusterFeature, UPGRADE_REQUIRED } from "../../../base/features.ts";
 import { InvariantError } from "../../../base/invariant.ts";
 import { limitText } from "../../../base/limits/limit.ts";
 import { limits } from "../../../base/limits/limits.ts";
@@ -96,6 +97,11 @@ export function searchCommand(
   };
 }
 
+/** @throws SearchError unless all nodes have the feature. */
+export function requireFeature({ server }: Session, feature: ClusterFeature): void {
+  if (!server.level.supports(feature)) throw new SearchError(UPGRADE_REQUIRED);
+}
+
 /** Returns the arguments from `from` on, with one character per byte. */
 export function wordsOf(args: Args, from: number): string[] {
   const words: string[] = [];
@@ -174,7 +180,8 @@ export async function fetchHits(
 ): Promise<ShardHits> {
   const { backend, level } = session.server;
   const { count, offset = 0 } = shardQuery;
-  const { memory } = queryOf(session);
+  const query = queryOf(session);
+  const { memory } = query;
   const heldBytes = memory.bytes;
   const usesSketches = level.supports("sketches");
   const hasWindows = level.supports("searchWindows");
@@ -185,7 +192,7 @@ export async function fetchHits(
     return askShards(session, index, request);
   };
   const merge = (answers: Uint8Array[], most = count): Promise<ShardHits> =>
-    runSteps(session, mergeAnswers({ ...shardQuery, count: most }, answers, memory));
+    query.run(mergeAnswers({ ...shardQuery, count: most }, answers, memory));
   if (backend.search.shardCount === 1 && !isDeep(shardQuery)) {
     const answers = await ask(hasWindows ? { count, skip: offset } : undefined);
     // The only shard may have split in the meantime.
@@ -197,7 +204,7 @@ export async function fetchHits(
       const own = backend.search.shardCount === 1 ? await ask(window) : [];
       if (own.length === 1) return merge(own, window?.count);
       const answers = await askShards(session, index, { kind: "counts", command, words });
-      counts = await runSteps(session, sumAnswers(answers));
+      counts = await query.run(sumAnswers(answers));
     }
     return merge(await ask(window), window?.count);
   };
@@ -223,17 +230,12 @@ function* mergeAnswers(
   return yield* mergeHits(shardQuery, all);
 }
 
-/** Runs a computation on the gateway, and lets other clients run between its slices. */
-export function runSteps<Result>(session: Session, steps: Steps<Result>): Promise<Result> {
-  return queryOf(session).run(steps);
-}
-
 /** Encodes a reply that may be large. `write` should yield after each row. */
 export function encodeReply(
   session: Session,
   write: (reply: ReplyWriter) => Steps<void>,
 ): Promise<LateReply> {
-  return runSteps(session, chunksOf(session, write));
+  return queryOf(session).run(chunksOf(session, write));
 }
 
 function* chunksOf(session: Session, write: (reply: ReplyWriter) => Steps<void>): Steps<Buffer[]> {

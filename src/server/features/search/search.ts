@@ -1,10 +1,9 @@
 // FT.SEARCH and its replies in both protocols.
 import { viewOf } from "../../../base/bytes.ts";
-import { UPGRADE_REQUIRED } from "../../../base/features.ts";
 import { formatScore } from "../../../commands/sorted-sets/scores.ts";
 import type { Args } from "../../../resp/args.ts";
 import type { ReplyWriter } from "../../../resp/reply-writer.ts";
-import { SearchError, type Steps } from "../../../search/documents.ts";
+import type { Steps } from "../../../search/documents.ts";
 import type { Hit, ShardHits, SortKey } from "../../../search/query.ts";
 import { parseSearch, type SearchRequest } from "../../../search/syntax/search-syntax.ts";
 import { Highlighter } from "../../../search/text/highlights.ts";
@@ -13,12 +12,14 @@ import type { SessionCommand } from "../../core/command-entry.ts";
 import type { LateReply } from "../../core/deferred-replies.ts";
 import type { Session } from "../../core/session.ts";
 import { queryWordsOf } from "./default-dialect.ts";
+import { emptyList, endResults, label, startResults } from "./result-frame.ts";
 import {
   encodeReply,
   fetchHits,
   findIndex,
   queryOf,
   READS_INDEX,
+  requireFeature,
   searchCommand,
 } from "./run-query.ts";
 
@@ -32,9 +33,8 @@ const FIELDS_PER_STEP = 256;
 async function search(session: Session, args: Args): Promise<LateReply> {
   const [index, words] = [findIndex(session, args), queryWordsOf(session, args)];
   const request = parseSearch(words, index.definition);
-  if (request.markup !== null && !session.server.level.supports("textOptions"))
-    throw new SearchError(UPGRADE_REQUIRED);
   const { markup, shardQuery } = request;
+  if (markup !== null) requireFeature(session, "textOptions");
   const found = await fetchHits(session, index, "search", words, shardQuery);
   const marker =
     markup && new Highlighter(index.definition, shardQuery, markup, queryOf(session).memory);
@@ -43,51 +43,34 @@ async function search(session: Session, args: Args): Promise<LateReply> {
 
 function* writeResults(
   request: SearchRequest,
-  found: ShardHits,
+  { total, hits }: ShardHits,
   marker: Highlighter | null,
   reply: ReplyWriter,
 ): Steps<void> {
   const { hasContent, withScores, withSortKeys } = request;
-  const { hits } = found;
   const parts = 1 + Number(withScores) + Number(withSortKeys) + Number(hasContent);
-  const isResp3 = reply.protocol === 3;
-  const label = (name: string): void => (isResp3 ? reply.simple(name) : undefined);
-  const emptyList = (name: string): void => {
-    if (!isResp3) return;
-    reply.simple(name);
-    reply.array(0);
-  };
-  if (isResp3) reply.map(5);
-  else reply.array(1 + hits.length * parts);
-  emptyList("attributes");
-  label("format");
-  label("STRING");
-  label("results");
-  if (isResp3) reply.array(hits.length);
-  else reply.integer(found.total);
+  startResults(total, hits.length, parts, reply);
   for (const hit of hits) {
-    if (isResp3) reply.map(parts + 1);
-    label("id");
+    if (reply.protocol === 3) reply.map(parts + 1);
+    label("id", reply);
     writeBytes(hit.key, reply);
     if (withScores) {
-      label("score");
+      label("score", reply);
       reply.double(formatScore(hit.score));
     }
     if (withSortKeys) {
-      label("sortkey");
+      label("sortkey", reply);
       writeSortKey(hit.sortKey, reply);
     }
     if (hasContent) {
-      label("extra_attributes");
+      label("extra_attributes", reply);
       const fields = fieldsOf(request, hit);
       yield* writeFields(marker === null ? fields : yield* marker.apply(fields), reply);
     }
-    emptyList("values");
+    emptyList("values", reply);
     yield;
   }
-  label("total_results");
-  if (isResp3) reply.integer(found.total);
-  emptyList("warning");
+  endResults(total, reply);
 }
 
 function writeSortKey(sortKey: SortKey, reply: ReplyWriter): void {
