@@ -77,8 +77,11 @@ export interface NodeHolder {
   /** Nodes created in this generation or earlier may belong to the pinned state. */
   readonly generation: number;
   readonly nodes: HeldNodes;
-  /** It needs no tree that is offloaded with this version index or a lower one, but reloads it. */
-  readonly reloadsUpTo?: number;
+  /**
+   * The greatest version index in the pinned state, if the holder reloads offloaded values. It then
+   * needs no tree that is offloaded with such a version, and none that is loaded with a later one.
+   */
+  readonly reloadsUpTo?: number | undefined;
 }
 
 /** The nodes that have left their trees and are retained for a pinned state, as parallel arrays. */
@@ -296,7 +299,10 @@ export class TreeNodes {
     const pageClass = count >>> CLASS_SHIFT;
     if (pageClass === OWN_BUFFER_CLASS || pageClass === HANDLE_CLASS) return false;
     if (used > PAGE_BYTES[pageClass]! - NODE_HEADER_BYTES) return false;
-    strict.invariant?.(this.isWritable(ref) || this.generation === 0, "pinned nodes never change");
+    strict.invariant?.(
+      this.isWritable(ref) || this.generation <= this.frozenGeneration,
+      "pinned nodes never change, except while they are created as shared",
+    );
     words[base + WORD_USED] = used;
     words[base + WORD_COUNT] = count + 1;
     return true;
@@ -401,12 +407,18 @@ export class TreeNodes {
   }
 
   /**
-   * Runs `allocate` so that the nodes it creates belong to all pinned states, and are copied before
+   * Runs `allocate` so that the nodes it creates belong to the pinned states, and are copied before
    * they are changed. This is for reloading data that existed before.
+   *
+   * @param version The version index of the data, which excludes the states from before it.
    */
-  createAsShared<T>(allocate: () => T): T {
+  createAsShared<T>(allocate: () => T, version = 0): T {
     const [generation, tentativeGeneration] = [this.generation, this.#tentativeGeneration];
     this.generation = 0;
+    for (const holder of this.#holders) {
+      if (version <= (holder.reloadsUpTo ?? Infinity)) break;
+      this.generation = holder.generation + 1;
+    }
     this.#tentativeGeneration = -1;
     const { observer } = this;
     this.observer = null;

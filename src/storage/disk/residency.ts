@@ -327,7 +327,7 @@ export class Residency {
         const loader = new TreeLoader(store, made, collectionOf(store, type)!, isInsertionOrdered);
         loader.add(body);
         return loader.finish();
-      });
+      }, arena.versionIndex(made));
       invariant(isValid, "a collection is loaded exactly as it was offloaded");
     } else arena.bytes[made >>> 16]!.set(body, arena.keyOffset(made));
     return made;

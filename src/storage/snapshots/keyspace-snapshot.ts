@@ -297,6 +297,8 @@ export class KeyspaceSnapshot {
     const pin = this.#pin;
     const { arena, residency, tableGrowth } = this.#store;
     const { words } = arena;
+    // All copies from `#writeGroup` have been written.
+    pin.reloadsUpTo = pin.index;
     let steps = STEPS_MAX;
     let loads = limits.cacheMarginBytesMin / MARGIN_BYTES_PER_LOAD;
     while (pin.at < pin.databases.length) {
@@ -441,6 +443,8 @@ export class KeyspaceSnapshot {
       if (outcome === NO_SPACE) {
         if (!isBegun) return false;
         this.#beforeImages.push(arena.copy(ref));
+        // The copy needs the record's trees, even if they are offloaded.
+        pin.reloadsUpTo = undefined;
       }
       if (outcome !== WROTE) isFull = true;
       isBegun = true;

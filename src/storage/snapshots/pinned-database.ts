@@ -38,8 +38,6 @@ export class PinnedDatabase {
     this.#nowMs = store.nowMs;
     this.#cursor = new TableCursor(store.arena, store.table);
     this.#pin = store.pins.add(store.writeIndex, [this.#database], [number]);
-    // A record is found again after each pause. An unchanged one has no before-image either.
-    this.#pin.reloadsUpTo = this.#pin.index;
     this.#ahead = new KeyReadAhead(store, this.#pin, false);
   }
 

@@ -39,7 +39,8 @@ export class Pin implements NodeHolder {
    */
   readonly generation: number;
   readonly nodes: HeldNodes = new HeldNodes();
-  reloadsUpTo = -1;
+  /** Undefined while a before-image may be the copy of a record that has not changed. */
+  reloadsUpTo: number | undefined;
   /**
    * Marks the slots that have migrated here since the pin, or were split off before it. Their
    * records are not part of the state, whatever their versions. Null if there are none. The system
@@ -56,7 +57,7 @@ export class Pin implements NodeHolder {
     databases: readonly StoredDatabase[],
     numbers: readonly number[],
   ) {
-    this.index = index;
+    this.index = this.reloadsUpTo = index;
     this.#store = store;
     this.generation = store.nodes.generation;
     this.databases = databases;
