@@ -22,7 +22,7 @@ import type { PinnedDatabase } from "../../storage/snapshots/pinned-database.ts"
 import type { StoredDatabase } from "../../storage/tables/database.ts";
 import type { Shard } from "../shard.ts";
 
-export const TOO_LARGE = "ERR the search result is too large: use LIMIT or RETURN to get less";
+export const TOO_LARGE = "ERR the search result is too large: ask for fewer documents or fields";
 const TOO_MUCH_TO_SORT =
   "ERR the values to sort or group by are too large: match fewer documents, or declare the " +
   "field of SORTBY as SORTABLE";
