@@ -1,3 +1,4 @@
+// Tests the frame that the replies of FT.SEARCH and FT.AGGREGATE share.
 import { expect, test } from "vitest";
 import { RespWriter } from "../../../resp/writer.ts";
 import { endResults, startResults } from "./result-frame.ts";
