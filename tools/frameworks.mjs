@@ -3,6 +3,8 @@ import { installBeside } from "./side-install.mjs";
 
 const VERSIONS = {
   "@happy-dom/jest-environment": "21.0.4",
+  // The environment accepts later versions, which print a warning when it closes their window.
+  "happy-dom": "21.0.4",
   jest: "30.5.2",
   "jest-environment-jsdom": "30.5.2",
   next: "16.5.3",
