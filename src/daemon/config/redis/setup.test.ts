@@ -3,7 +3,7 @@ import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { dirname, join } from "node:path";
 import { Command } from "commander";
-import { afterAll, expect, onTestFinished, test } from "vitest";
+import { afterAll, beforeAll, expect, onTestFinished, test } from "vitest";
 import { EMPTY_MEMBER_LIST } from "../../../cluster/membership/member-list.ts";
 import { encodeCacheFile } from "../../../cluster/membership/member-list-cache.ts";
 import { resolveServerConfig, type ServerConfig } from "../server-config.ts";
@@ -11,7 +11,13 @@ import { addServerFlags, gatherSettings, plainValues } from "../setting-sources.
 import { rejectRedisData } from "./data-files.ts";
 
 const root = mkdtempSync(join(tmpdir(), "redis-conf-"));
-afterAll(() => rmSync(root, { recursive: true }));
+// The repository has a default data directory after `npm start`.
+const repository = process.cwd();
+beforeAll(() => process.chdir(root));
+afterAll(() => {
+  process.chdir(repository);
+  rmSync(root, { recursive: true });
+});
 
 const TLS = "tls-port 6380\ntls-cert-file c\ntls-key-file k\ntls-ca-cert-file a";
 
@@ -157,8 +163,7 @@ test.each([
 });
 
 test('`redis-server --save ""` does not abandon the data of an earlier release', async () => {
-  const before = process.cwd();
-  onTestFinished(() => process.chdir(before));
+  onTestFinished(() => process.chdir(root));
   process.chdir(dirname(dirname(write("earlier/data/kvorum.json"))));
   await expect(parse(["--save", ""], {}, true)).rejects.toThrow("Add --data ./data to use it");
 });
