@@ -1,6 +1,6 @@
 #!/usr/bin/env node
 // The command that npm installs. On Windows, npm calls the program of the first line, so that line
-// cannot name a shell. Where Node.js can replace its own process, this applies the same memory
+// cannot name a shell. On Linux, this replaces its process, and so applies the same memory
 // settings as the shell line of ./kvorum.
 import { fileURLToPath } from "node:url";
 

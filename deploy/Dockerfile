@@ -1,14 +1,14 @@
 # See docs/getting-started/docker.md.
 #   docker build -f deploy/Dockerfile -t kvorum .
 #   docker build -f deploy/Dockerfile --target redis -t kvorum:redis .
-FROM node:24-bookworm-slim AS build
+FROM node:26-bookworm-slim AS build
 WORKDIR /build
 COPY package.json package-lock.json ./
 RUN npm ci --ignore-scripts --no-audit --no-fund
 COPY . .
 RUN npm run build && npm prune --omit=dev --no-audit --no-fund
 
-FROM node:24-bookworm-slim AS common
+FROM node:26-bookworm-slim AS common
 LABEL org.opencontainers.image.version="0.7.0-dev"
 # The defaults rank below files and flags. /dev/shm is writable even with a read-only root.
 ENV NODE_ENV=production \

@@ -1,7 +1,7 @@
 // Generates src/transport/generated/messages.ts from kvorum.proto. The pbf compiler emits the
 // JavaScript, and this script adds the TypeScript types.
 //
-//   npx tsx proto/generate.ts
+//   node proto/generate.ts
 //
 // A test compares the committed file with a fresh result, so that it always matches the schema.
 import { execFileSync } from "node:child_process";
@@ -65,6 +65,13 @@ function typedMessage(block: string): string {
   const lines = fields.map((field) => `  readonly ${field.name}: ${field.type};\n`);
   const code = block
     .replace(`read${name}(pbf, end) {`, `read${name}(pbf: PbfReader, end?: number): ${name} {`)
+    // A nested message that occurs twice is read into the result of its first occurrence.
+    .replace(
+      /\(pbf, end, obj = \{(.*)\}\) \{/,
+      (_, defaults: string) =>
+        `(pbf: PbfReader, end?: number, begun?: ${name}): ${name} {\n    ` +
+        typedDefaults(name, defaults, `(begun as Filling<${name}> | undefined) ?? `),
+    )
     .replace(/const obj = \{(.*)\};/, (_, defaults: string) => typedDefaults(name, defaults))
     .replace("let field;", "let field: number;")
     .replaceAll(/(writePackedVarint\(\d+, obj\.\w+)\)/g, "$1 as number[])")
@@ -82,13 +89,13 @@ function typedMessage(block: string): string {
   ].join("\n");
 }
 
-function typedDefaults(name: string, defaults: string): string {
+function typedDefaults(name: string, defaults: string, existing = ""): string {
   const lines = defaults.split(", ").map((value) => `        ${value},\n`);
-  return `const obj: Filling<${name}> = {\n${lines.join("")}    };`;
+  return `const obj: Filling<${name}> = ${existing}{\n${lines.join("")}    };`;
 }
 
 function camelCase(name: string): string {
   return name.toLowerCase().replaceAll(/_(\w)/g, (_, letter: string) => letter.toUpperCase());
 }
 
-if (process.argv[1] === fileURLToPath(import.meta.url)) writeFileSync(TARGET, generateMessages());
+if (import.meta.main) writeFileSync(TARGET, generateMessages());

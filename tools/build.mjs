@@ -7,7 +7,7 @@ import { existsSync, readdirSync, readFileSync, rmSync, statSync } from "node:fs
 import { cpSync, mkdirSync, writeFileSync } from "node:fs";
 import { createRequire } from "node:module";
 import { dirname, join, relative, sep } from "node:path";
-import { fileURLToPath, pathToFileURL } from "node:url";
+import { fileURLToPath } from "node:url";
 import { brotliCompressSync, constants } from "node:zlib";
 import { makeBindingsConstant } from "./constant-bindings.mjs";
 import { shortenCode } from "./shorter-code.mjs";
@@ -18,7 +18,6 @@ const require = createRequire(import.meta.url);
 const dist = join(root, "dist");
 const compiled = join(root, ".build", "compiled");
 const stampFile = join(dist, ".stamp");
-const LUA_PACKAGE = "wasmoon-lua5.1";
 const compiler = join(root, "node_modules", "typescript", "bin", "tsc");
 const hasSourceMaps = process.env.KVORUM_SOURCE_MAPS === "1";
 const TEST_SERVER = "embedded/test-server/start";
@@ -45,8 +44,9 @@ export function build() {
   if (!runNode(compiler, "-p", join(root, "tsconfig.build.json"))) return false;
   rmSync(dist, { recursive: true, force: true });
   const manifest = JSON.parse(readFileSync(join(root, "package.json"), "utf8"));
-  embedLua();
-  embedStemmers();
+  embedCode("lua/lua-code.js", "luaCode", LUA_CODE, LUA_NOTICE);
+  const snowballLicense = readFileSync(join(root, "tools", "snowball-license.txt"), "utf8");
+  embedCode("search/text/snowball-code.js", "snowballCode", SNOWBALL_CODE, snowballLicense);
   const outputs = bundleModules(manifest);
   const inlined = inlineDevDependencies(manifest, outputs);
   // The code of other projects may rely on the hoisting of `var`.
@@ -103,46 +103,26 @@ function entryPoint(name, out = name) {
 }
 
 /**
- * Embeds Lua's WebAssembly code and its loader in a module, because users' bundlers include only
- * modules. The loader chooses how to read its code by the globals that it finds, and is misled by
- * jsdom or a mock of `fs`. It therefore always sees a browser, whose `fetch` returns the code.
+ * Replaces a module that reads a package's WebAssembly code with one that contains the code,
+ * because users' bundlers include only modules. The code stays compressed until it is needed.
  */
-function embedLua() {
-  const directory = `node_modules/${LUA_PACKAGE}`;
-  const read = (name) => readFileSync(join(root, directory, "dist", name));
-  const [loader] = /var initWasmModule = .*?(?=class LuaApi )/s.exec(read("index.js").toString());
-  const text = `/*! ${LUA_NOTICE}\n\n${licensesOf([directory])}*/
-import { Buffer } from "node:buffer";
-const code = "${read("liblua5.1.wasm").toString("base64")}";
-export function instantiateLua() {
-  let document, importScripts, navigator, process, require, setInterval, TextDecoder, __filename;
-  const [window, location] = [{}, { href: "lua:/" }];
-  const fetch = async () => ({ ok: true, arrayBuffer: () => Buffer.from(code, "base64") });
-  ${loader.replaceAll(/await import\(.module.\)|WebAssembly\.instantiateStreaming/g, "({})")}
-  return initWasmModule({ locateFile: (name) => name });
-}
-`;
-  writeFileSync(join(compiled, "lua", "lua-wasm.js"), text);
-}
-
-/** Embeds the stemmers for the same reason. They stay compressed until a language needs them. */
-function embedStemmers() {
-  const directory = "node_modules/multilingual-stemmer";
-  const code = readFileSync(join(root, directory, "dist", "browser", "index_bg.wasm"));
+function embedCode(module, name, file, notice) {
+  const code = readFileSync(join(root, "node_modules", file));
   const packed = brotliCompressSync(code, { params: { [constants.BROTLI_PARAM_QUALITY]: 9 } });
-  const license = readFileSync(join(root, "tools", "snowball-license.txt"), "utf8");
-  const text = `/*! ${license}\n${licensesOf([directory])}*/
+  const text = `/*! ${notice}\n${licensesOf([`node_modules/${file}`])}*/
 import { Buffer } from "node:buffer";
 import { brotliDecompressSync } from "node:zlib";
-export function snowballCode() {
+export function ${name}() {
   return brotliDecompressSync(Buffer.from("${packed.toString("base64")}", "base64"));
 }
 `;
-  writeFileSync(join(compiled, "search", "text", "snowball-code.js"), text);
+  writeFileSync(join(compiled, module), text);
 }
 
+const LUA_CODE = "wasmoon-lua5.1/dist/liblua5.1.wasm";
 const LUA_NOTICE =
-  "Lua 5.1: Copyright (C) 1994-2012 Lua.org, PUC-Rio; MIT, as the package that it comes from:";
+  "Lua 5.1: Copyright (C) 1994-2012 Lua.org, PUC-Rio; MIT, as the package that it comes from:\n";
+const SNOWBALL_CODE = "multilingual-stemmer/dist/browser/index_bg.wasm";
 
 /** A `require` shim, with which bundled CommonJS modules load Node.js built-in modules. */
 const REQUIRE =
@@ -263,8 +243,8 @@ function bundleCommonJs(manifest) {
     });
     // An application's `jest.mock("fs")` must not replace the modules that the database uses.
     const code = converted.code.replaceAll(
-      /\brequire\(("node:[\w/]+")\)/g,
-      "(process.getBuiltinModule?.($1)??$&)",
+      /\brequire(?=\("node:[\w/]+"\))/g,
+      "process.getBuiltinModule",
     );
     const { inputs } = metafile.outputs[relative(root, path).replaceAll(sep, "/")];
     const licenses = licensesOf(Object.keys(inputs));
@@ -328,7 +308,7 @@ function runNode(...args) {
   return spawnSync(process.execPath, args, { cwd: root, stdio: "inherit" }).status === 0;
 }
 
-if (import.meta.url === pathToFileURL(process.argv[1] ?? "").href) {
+if (import.meta.main) {
   const isUpToDate = process.argv.includes("--if-stale") && isBuilt();
   process.exit(isUpToDate || build() ? 0 : 1);
 }

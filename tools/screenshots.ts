@@ -1,5 +1,5 @@
 // Takes the screenshots in docs/images/ from a three-node cluster with sample data and load.
-// Run `npm run build`, then `npx tsx tools/screenshots.ts`. It needs Chromium on the PATH.
+// Run `npm run build`, then `node tools/screenshots.ts`. It needs Chromium on the PATH.
 // With a directory as the argument, it instead writes every page there for review, at desktop and
 // phone widths, and again with one node down.
 import { join } from "node:path";

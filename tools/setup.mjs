@@ -30,10 +30,9 @@ function packagesOf(file) {
 
 /** Returns whether this Node.js version is supported, and prints an error if it is not. */
 export function isNodeNewEnough() {
-  const [major, minor] = process.versions.node.split(".").map(Number);
-  if (major > 20 || (major === 20 && minor >= 19)) return true;
+  if (Number.parseInt(process.versions.node, 10) >= 26) return true;
   console.error(
-    `Kvorum requires Node.js 20.19 or later, but this is ${process.version}. Upgrade Node.js.`,
+    `Kvorum requires Node.js 26 or later, but this is ${process.version}. Upgrade Node.js.`,
   );
   return false;
 }
@@ -64,6 +63,7 @@ export const ensureInstalled = () => ensure("installing dependencies", isInstall
 export const ensureBuilt = () =>
   ensure("building", isBuilt, process.execPath, [join(root, "tools", "build.mjs")]);
 
+// Versions of Node.js without `import.meta.main` must also reach the check of the version.
 if (import.meta.url === pathToFileURL(process.argv[1] ?? "").href) {
   const isReady = isNodeNewEnough() && (await ensureInstalled()) && (await ensureBuilt());
   process.exit(isReady ? 0 : 1);

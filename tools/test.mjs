@@ -1,12 +1,11 @@
-// The entry point of `npm test` and the other test tiers. It is plain JavaScript because it must
-// install the dependencies before TypeScript can be loaded.
+// The entry point of `npm test` and the other test tiers. It is plain JavaScript, so that a
+// version of Node.js that cannot load TypeScript gets a clear error.
 import { ensureInstalled, isNodeNewEnough } from "./setup.mjs";
 
 if (!isNodeNewEnough() || !(await ensureInstalled())) {
   console.log("FAILED installation\n0 passed, 1 failed");
   process.exit(1);
 }
-await import("./strip-types.mjs");
 try {
   // Reject invalid settings once here, instead of in every test file.
   await import("../test/support/scale.ts");

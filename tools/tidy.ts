@@ -101,4 +101,4 @@ function report(findings: readonly TidyFinding[], fileCount: number): void {
   process.exitCode = findings.length === 0 ? 0 : 1;
 }
 
-if (process.argv[1] === fileURLToPath(import.meta.url)) main(process.argv.slice(2));
+if (import.meta.main) main(process.argv.slice(2));

@@ -2,7 +2,6 @@
 // that tests run without a build, and a build loads the large compiler only after a change.
 import { createHash } from "node:crypto";
 import { existsSync, readFileSync, writeFileSync } from "node:fs";
-import { pathToFileURL } from "node:url";
 
 const SOURCE = new URL("../src/search/vectors/kernel.as", import.meta.url);
 const TARGET = new URL("../src/search/vectors/generated/kernel-code.ts", import.meta.url);
@@ -42,6 +41,6 @@ export async function generateKernel() {
   ].join("\n");
 }
 
-if (import.meta.url === pathToFileURL(process.argv[1] ?? "").href) {
+if (import.meta.main) {
   void generateKernel().then((text) => writeFileSync(TARGET, text));
 }

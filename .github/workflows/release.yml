@@ -18,7 +18,7 @@ jobs:
     runs-on: ubuntu-24.04
     # .ci/install needs Debian: Ubuntu ships Chromium only as a snap.
     container:
-      image: node:20-bookworm
+      image: node:26-bookworm
       options: --init
     timeout-minutes: 360
     strategy:

@@ -15,16 +15,13 @@ concurrency:
 
 jobs:
   test:
-    name: npm test (Node ${{ matrix.node }}, ${{ matrix.os }})
+    name: npm test (${{ matrix.os }})
     runs-on: ${{ matrix.os }}
     timeout-minutes: 30
     strategy:
       fail-fast: false
       matrix:
         os: [ubuntu-24.04, macos-15, windows-2025]
-        node: [24]
-        include:
-          - { os: ubuntu-24.04, node: 20 }
     steps:
       - uses: actions/checkout@v4
         with:
@@ -32,7 +29,7 @@ jobs:
           persist-credentials: false
       - uses: actions/setup-node@v4
         with:
-          node-version: ${{ matrix.node }}
+          node-version: 26
           cache: npm
       - run: npm start -- --help
         shell: bash

@@ -7,7 +7,7 @@ import type { LoadReport } from "./load.ts";
 
 /** Runs the load against a server that acknowledges all writes and answers reads with `reply`. */
 async function reportFor(reply: string): Promise<LoadReport> {
-  const load = fork(new URL("load.ts", import.meta.url), { execArgv: ["--import", "tsx"] });
+  const load = fork(new URL("load.ts", import.meta.url), { execArgv: [] });
   const server = createServer((socket) => {
     socket.on("error", () => socket.destroy());
     socket.on("data", (bytes) => {

@@ -4,12 +4,12 @@ import { expect, test } from "vitest";
 import { quantile } from "../stats.ts";
 import { Histogram } from "./histogram.ts";
 
-test("quantiles are within 2% plus half a microsecond of the exact values", () => {
+test("quantiles are within 2% plus half a microsecond of the exact values", async () => {
   const values = fc.array(fc.integer({ min: 0, max: 2 ** 31 - 1 }), {
     minLength: 1,
     maxLength: 200,
   });
-  fc.assert(
+  await fc.assert(
     fc.property(values, fc.double({ min: 0, max: 1, noNaN: true }), (all, q) => {
       const histogram = new Histogram();
       for (const value of all) histogram.record(value);

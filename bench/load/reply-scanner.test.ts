@@ -71,7 +71,7 @@ describe("ReplyScanner", () => {
     expect(() => scan(["HTTP/1.1 400 Bad Request\r\n"])).toThrow(RangeError);
   });
 
-  test("returns the same counts however the stream is split", () => {
+  test("returns the same counts however the stream is split", async () => {
     const reply = fc.oneof(
       fc.constantFrom("+OK\r\n", ":7\r\n", "$-1\r\n", "-ERR no\r\n"),
       fc.string({ maxLength: 40 }).map((text) => {
@@ -80,7 +80,7 @@ describe("ReplyScanner", () => {
       }),
     );
     const cuts = fc.array(fc.integer({ min: 1, max: 7 }), { minLength: 1, maxLength: 20 });
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(reply, { maxLength: 20 }), cuts, (replies, sizes) => {
         const text = replies.join("");
         const chunks: string[] = [];

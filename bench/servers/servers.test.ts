@@ -4,7 +4,6 @@ import { createServer } from "node:net";
 import { once } from "node:events";
 import { join } from "node:path";
 import { describe, expect, test, vi } from "vitest";
-import { typescriptArgs } from "../typescript.ts";
 import { Children, until } from "./children.ts";
 import { freePort } from "./ports.ts";
 import { parseInfo } from "./resp-control.ts";
@@ -35,7 +34,7 @@ describe.runIf(process.platform === "linux")("Children", () => {
   test("the reaper cleans up when the parent process is killed", async () => {
     const children = new Children();
     const program = join(import.meta.dirname, "orphan-fixture.ts");
-    const parent = children.start(process.execPath, [...typescriptArgs, program]);
+    const parent = children.start(process.execPath, [program]);
     await until("the fixture starts", [parent], async () => parent.log().includes("\n"));
     const { pid, folder: directory } = JSON.parse(parent.log()) as { pid: number; folder: string };
     expect(isRunning(pid)).toBe(true);

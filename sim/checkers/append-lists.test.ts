@@ -196,8 +196,8 @@ describe("checkAppendLists", () => {
 });
 
 /** Up to five random transactions on two lists, some of which are then mutated. */
-const SMALL_HISTORY = fc.infiniteStream(fc.nat()).map((chance) => {
-  const draw = (count: number): number => chance.next().value % count;
+const SMALL_HISTORY = fc.iterator(fc.nat(), { minLength: Infinity }).map((chance) => {
+  const draw = (count: number): number => chance.next().value! % count;
   const shape = {
     transactionCount: 2 + draw(4),
     clientCount: 1 + draw(5),
@@ -224,9 +224,9 @@ function mutate(one: ListTransaction, draw: (count: number) => number): ListTran
   return Object.assign({}, one, { reply });
 }
 
-test("reports an anomaly exactly when a small history has no valid order", () => {
+test("reports an anomaly exactly when a small history has no valid order", async () => {
   const seen = { true: 0, false: 0 };
-  fc.assert(
+  await fc.assert(
     fc.property(SMALL_HISTORY, (history) => {
       const expected = isSerializableByBruteForce(history);
       seen[`${expected}`]++;

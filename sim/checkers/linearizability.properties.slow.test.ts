@@ -103,9 +103,9 @@ describe("the search finds a linearization exactly when one exists", () => {
       name: "all commands together",
       drawn: fc.oneof(REGISTER, COUNTER, COMPARE_AND_SET, EXPIRING),
     },
-  ])("$name", ({ drawn }) => {
+  ])("$name", async ({ drawn }) => {
     const seen = { true: 0, false: 0 };
-    fc.assert(
+    await fc.assert(
       fc.property(historyOf(drawn), (history) => {
         const expected = isLinearizableByBruteForce(history, model);
         seen[`${expected}`]++;

@@ -1,4 +1,4 @@
-// Prints how much CPU time the checkers take. Run it with `npx tsx sim/checkers/timing.ts`.
+// Prints how much CPU time the checkers take. Run it with `node sim/checkers/timing.ts`.
 import { SimRandom } from "../../src/platform/simulated/sim-random.ts";
 import { checkAppendLists } from "./append-lists.ts";
 import { search } from "./search.ts";

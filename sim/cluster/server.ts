@@ -305,6 +305,8 @@ const NO_PROCESS: ProcessView = {
   systemBytes: 0,
   cpuUserSeconds: 0,
   cpuSystemSeconds: 0,
+  threadUserSeconds: 0,
+  threadSystemSeconds: 0,
   eventLoopStallMsMax: 0,
   loopTurns: 0,
   loopBusyMs: 0,

@@ -18,11 +18,10 @@ export const V8_FLAGS: readonly string[] = [
 const CORE_BYTES_MIN = 6 * 2 ** 30;
 
 /**
- * The flags for workers that run seeds or slow tests. Without the additional ones, which older
- * versions of V8 lack, every 64 MiB of buffers start a full collection, at a tenth of the CPU time.
+ * The flags for workers that run seeds or slow tests. Without the additional ones, every 64 MiB
+ * of buffers start a full collection, at a tenth of the CPU time.
  */
 export const LONG_RUN_FLAGS: readonly string[] =
-  Number.parseInt(process.versions.node, 10) >= 24 &&
   totalmem() / availableParallelism() >= CORE_BYTES_MIN
     ? [...V8_FLAGS, "--external-memory-accounted-in-global-limit", "--no-incremental-marking"]
     : V8_FLAGS;

@@ -17,9 +17,9 @@ describe("copyBytes", () => {
 });
 
 describe("compareBytes and equalBytes", () => {
-  test("agree with Buffer.compare", () => {
+  test("agree with Buffer.compare", async () => {
     const bytes = fc.uint8Array({ maxLength: 12, max: 3 });
-    fc.assert(
+    await fc.assert(
       fc.property(bytes, bytes, (left, right) => {
         const order = compareBytes(left, 0, left.length, right, 0, right.length);
         expect(Math.sign(order)).toBe(Buffer.compare(left, right));
@@ -32,10 +32,10 @@ describe("compareBytes and equalBytes", () => {
 });
 
 describe("setUint53", () => {
-  test("writes a value that getUint53 and readBigUInt64LE read back", () => {
+  test("writes a value that getUint53 and readBigUInt64LE read back", async () => {
     const edges = [0, 1, 2 ** 31, 2 ** 32 - 1, 2 ** 32, 2 ** 32 + 1, Number.MAX_SAFE_INTEGER];
     const numbers = fc.oneof(fc.constantFrom(...edges), fc.maxSafeNat());
-    fc.assert(
+    await fc.assert(
       fc.property(numbers, (value) => {
         const bytes = Buffer.alloc(12, 0xff);
         setUint53(viewOf(bytes), 2, value);

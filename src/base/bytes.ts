@@ -1,6 +1,6 @@
 // Helpers that copy, compare and encode bytes while avoiding native calls and allocations.
 
-/** Up to this length, a loop over `DataView` is faster than `TypedArray.set` (Node.js 20). */
+/** Up to this length, a loop over `DataView` is faster than `TypedArray.set`. */
 const LOOP_BYTES_MAX = 256;
 
 /**

@@ -16,8 +16,8 @@ describe("crc32", () => {
     expect(crc32(bytes, 7, length)).toBe(builtin(bytes.subarray(7, 7 + length)));
   });
 
-  test("can be computed in parts of any size", () => {
-    fc.assert(
+  test("can be computed in parts of any size", async () => {
+    await fc.assert(
       fc.property(fc.uint8Array({ maxLength: 600 }), fc.nat(600), (bytes, cut) => {
         const at = Math.min(cut, bytes.length);
         const parts = crc32(bytes, at, bytes.length - at, crc32(bytes, 0, at));

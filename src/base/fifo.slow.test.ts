@@ -3,9 +3,9 @@ import * as fc from "fast-check";
 import { expect, test } from "vitest";
 import { Fifo } from "./fifo.ts";
 
-test("behaves like an array with push and shift", () => {
+test("behaves like an array with push and shift", async () => {
   const steps = fc.array(fc.constantFrom(-1, -7, -3000, 1, 5, 4000), { maxLength: 20 });
-  fc.assert(
+  await fc.assert(
     fc.property(steps, (counts) => {
       const [fifo, model] = [new Fifo<number>(), [] as number[]];
       let next = 0;

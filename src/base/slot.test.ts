@@ -37,13 +37,13 @@ describe("slotOf", () => {
     expect(slot(key)).toBe(slot(sameAs));
   });
 
-  test("matches the reference implementation for any key and offset", () => {
+  test("matches the reference implementation for any key and offset", async () => {
     const letters = fc.constantFrom(0x7b, 0x7d, 0x7a, 0x7c, 0xfb, 0x00, 0xff, 0x61);
     const keys = fc.oneof(
       fc.uint8Array({ maxLength: 40 }),
       fc.array(letters, { maxLength: 24 }).map((bytes) => Uint8Array.from(bytes)),
     );
-    fc.assert(
+    await fc.assert(
       fc.property(keys, fc.nat(7), (key, offset) => {
         const memory = Buffer.concat([Buffer.alloc(offset, 0x7b), key, Buffer.from("{x}")]);
         expect(slotOf(viewOf(memory), offset, key.length)).toBe(referenceSlot(key));

@@ -180,7 +180,7 @@ export class ProcessMeter {
 
   #measure(): ProcessView {
     const memory = this.#readMemory();
-    const cpu = process.cpuUsage();
+    const [cpu, threadCpu] = [process.cpuUsage(), process.threadCpuUsage()];
     this.#rssPeakBytes = Math.max(this.#rssPeakBytes, memory.rss);
     return {
       rssBytes: memory.rss,
@@ -191,6 +191,8 @@ export class ProcessMeter {
       systemBytes: this.#systemBytes,
       cpuUserSeconds: cpu.user / 1e6,
       cpuSystemSeconds: cpu.system / 1e6,
+      threadUserSeconds: threadCpu.user / 1e6,
+      threadSystemSeconds: threadCpu.system / 1e6,
       eventLoopStallMsMax: Math.max(this.#stallMsMax, this.#stallMs()),
       ...measureLoop(),
     };

@@ -116,11 +116,11 @@ describe("globMatches", () => {
     expect(reference(pattern, text)).toBe(expected);
   });
 
-  test("agrees with Redis's own algorithm", () => {
+  test("agrees with Redis's own algorithm", async () => {
     const unit = fc.constantFrom(...Array.from("ab*?[]^-\\c"));
     const strings = fc.string({ unit, maxLength: 12 });
     const texts = fc.string({ unit: fc.constantFrom(...Array.from("abc-]\\^")), maxLength: 10 });
-    fc.assert(
+    await fc.assert(
       fc.property(strings, texts, (pattern, text) => {
         expect(matches(pattern, text)).toBe(reference(pattern, text));
       }),

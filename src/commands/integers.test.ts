@@ -80,8 +80,8 @@ describe("parsing integers", () => {
     expect(parseRoundedInteger(...inside(text))).toBeNaN();
   });
 
-  test("round-trips any 64-bit integer", () => {
-    fc.assert(
+  test("round-trips any 64-bit integer", async () => {
+    await fc.assert(
       fc.property(fc.bigInt(INT64_MIN, INT64_MAX), (value) => {
         const bytes = inside(value.toString());
         const safe = Number.isSafeInteger(Number(value));
@@ -91,9 +91,9 @@ describe("parsing integers", () => {
     );
   });
 
-  test("accepts only the canonical form", () => {
+  test("accepts only the canonical form", async () => {
     const characters = fc.constantFrom(...Array.from("0123456789-+ .e"));
-    fc.assert(
+    await fc.assert(
       fc.property(fc.string({ unit: characters, maxLength: 22 }), (text) => {
         const canonical = /^(0|-?[1-9][0-9]*)$/.test(text);
         const fits = canonical && BigInt.asIntN(64, BigInt(text)) === BigInt(text);
@@ -117,8 +117,8 @@ describe("writing integers", () => {
     expect(write(value)).toBe(String(value));
   });
 
-  test("writes any safe integer as JavaScript does", () => {
-    fc.assert(
+  test("writes any safe integer as JavaScript does", async () => {
+    await fc.assert(
       fc.property(fc.maxSafeInteger(), (value) => {
         expect(write(value)).toBe(String(value));
       }),

@@ -73,18 +73,18 @@ describe("long doubles", () => {
     expect(add("26.6", "1e300")).toBe(digits.join(""));
   });
 
-  test("sums that are representable as binary fractions are exact", () => {
+  test("sums that are representable as binary fractions are exact", async () => {
     const eighths = fc.integer({ min: -1_000_000_000, max: 1_000_000_000 });
-    fc.assert(
+    await fc.assert(
       fc.property(eighths, eighths, (left, right) => {
         expect(add(String(left / 8), String(right / 8))).toBe(String((left + right) / 8));
       }),
     );
   });
 
-  test("handles any text quickly and without throwing", () => {
+  test("handles any text quickly and without throwing", async () => {
     const unit = fc.constantFrom(...Array.from("0123456789.eE+-xXpPinfa "));
-    fc.assert(
+    await fc.assert(
       fc.property(fc.string({ unit, maxLength: 40 }), (text) => {
         expect(typeof add("1", text)).toBe("string");
       }),

@@ -12,7 +12,7 @@ import type {
 } from "./script-engine.ts";
 import { noteDropped } from "../base/dropped-memory.ts";
 
-/** A Lua state whose WebAssembly memory is larger than this is replaced. A new state has 16 MiB. */
+/** A Lua state whose WebAssembly memory is larger than this is replaced. A new state has 20 MiB. */
 export const RECYCLE_BYTES: number = 48 * 1024 * 1024;
 
 export class RecyclingEngine implements FunctionEngine {

@@ -109,12 +109,12 @@ describe("nextConf", () => {
     expect(nextConf(conf, { steps: steps(...words) }, 1)).toContain(says);
   });
 
-  test("always returns a valid configuration that is joint or changes at most one voter", () => {
+  test("returns a valid configuration that is joint or changes at most one voter", async () => {
     const action = fc.constantFrom("addVoter", "addLearner", "remove" as const);
     const step = fc.record({ action, id: fc.integer({ min: 1, max: 7 }) });
     const changes = fc.array(fc.array(step, { maxLength: 4 }), { maxLength: 12 });
     let accepted = 0;
-    fc.assert(
+    await fc.assert(
       fc.property(changes, (list) => {
         let conf: ConfState = { ...EMPTY_CONF, voters: [1] };
         for (const wanted of list) {

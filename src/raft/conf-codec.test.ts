@@ -38,10 +38,10 @@ describe("configuration entries", () => {
     expect(decodeConf(hex(GOLDEN))).toEqual({ conf: JOINT, context: hex("abcd") });
   });
 
-  test("survive a round trip", () => {
+  test("survive a round trip", async () => {
     const id = fc.integer({ min: 1, max: Number.MAX_SAFE_INTEGER });
     const ids = fc.uniqueArray(id, { minLength: 4, maxLength: 20 });
-    fc.assert(
+    await fc.assert(
       fc.property(ids, fc.nat(3), fc.uint8Array({ maxLength: 300 }), (all, cut, context) => {
         const sorted = all.toSorted((left, right) => left - right);
         const conf: ConfState = {
@@ -76,8 +76,8 @@ describe("configuration entries", () => {
     expect(codeOf(() => decodeConf(hex(bytes)))).toBe("RAFT_CONF_DAMAGED");
   });
 
-  test("decode or throw RAFT_CONF_DAMAGED for random bytes", () => {
-    fc.assert(
+  test("decode or throw RAFT_CONF_DAMAGED for random bytes", async () => {
+    await fc.assert(
       fc.property(fc.uint8Array({ maxLength: 40 }), (bytes) => {
         expect(["none", "RAFT_CONF_DAMAGED"]).toContain(codeOf(() => decodeConf(bytes)));
       }),
@@ -96,11 +96,11 @@ describe("configuration entries", () => {
     }
   });
 
-  test("throw RAFT_CONF_DAMAGED or re-encode to the same bytes after any corruption", () => {
+  test("throw RAFT_CONF_DAMAGED or re-encode to the same bytes after any corruption", async () => {
     const long = { ...EMPTY_CONF, voters: [1, 2, 300], learners: [7, 2 ** 40] };
     const right = fc.constantFrom(hex(GOLDEN), encodeConf(long, Buffer.from("context")));
     let taken = 0;
-    fc.assert(
+    await fc.assert(
       fc.property(corrupt(right), (bytes) => {
         if (codeOf(() => decodeConf(bytes)) === "RAFT_CONF_DAMAGED") return;
         const { conf, context } = decodeConf(bytes);

@@ -80,7 +80,7 @@ describe("RaftLog", () => {
     expect(log.slice(6, one)).toEqual([]);
   });
 
-  test("behaves like a plain array while the ring grows, wraps and shrinks", () => {
+  test("behaves like a plain array while the ring grows, wraps and shrinks", async () => {
     const step = fc.oneof(
       {
         weight: 6,
@@ -89,7 +89,7 @@ describe("RaftLog", () => {
       { weight: 3, arbitrary: fc.record({ do: fc.constant("compact"), by: fc.nat(500) }) },
       { weight: 2, arbitrary: fc.record({ do: fc.constant("truncate"), by: fc.nat(60) }) },
     );
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(step, { maxLength: 40 }), (steps) => {
         const log = new RaftLog(0, 0);
         let model: Entry[] = [];

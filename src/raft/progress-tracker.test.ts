@@ -60,13 +60,13 @@ describe("ProgressTracker", () => {
     expect(members.tally(new Map())).not.toBe("won");
   });
 
-  test("agrees with a brute-force count for any configuration", () => {
+  test("agrees with a brute-force count for any configuration", async () => {
     const lists = fc.tuple(
       fc.uniqueArray(fc.integer({ min: 1, max: 9 }), { minLength: 1, maxLength: 9 }),
       fc.uniqueArray(fc.integer({ min: 1, max: 9 }), { maxLength: 9 }),
     );
     const matches = fc.array(fc.nat(20), { minLength: 10, maxLength: 10 });
-    fc.assert(
+    await fc.assert(
       fc.property(lists, matches, ([voters, votersOutgoing], values) => {
         const members = membersOf({ voters, votersOutgoing });
         for (const id of [...voters, ...votersOutgoing]) members.get(id)!.match = values[id]!;

@@ -23,9 +23,9 @@ describe("Inflights", () => {
     expect(() => byBytes.add(2, 1)).toThrow("window is full");
   });
 
-  test("frees appends in order, like a list", () => {
+  test("frees appends in order, like a list", async () => {
     const act = fc.record({ add: fc.boolean(), by: fc.integer({ min: 1, max: 9 }) });
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(act, { maxLength: 60 }), (acts) => {
         const window = new Inflights(12, 60);
         let model: { index: number; bytes: number }[] = [];

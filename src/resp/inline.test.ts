@@ -46,21 +46,21 @@ describe("splitWords", () => {
     expect(split(`"${"\\x41".repeat(15_000)}"`)).toEqual(["A".repeat(15_000)]);
   });
 
-  test("round-trips any quoted arguments", () => {
+  test("round-trips any quoted arguments", async () => {
     const hex = (byte: number): string => `\\x${byte.toString(16).padStart(2, "0")}`;
     const quote = (text: string): string =>
       `"${Array.from(Buffer.from(text, "latin1"), hex).join("")}"`;
     const anyWord = fc.uint8Array({ maxLength: 20 }).map((b) => Buffer.from(b).toString("latin1"));
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(anyWord, { maxLength: 6 }), (words) => {
         expect(split(words.map(quote).join(" "))).toEqual(words);
       }),
     );
   });
 
-  test("never throws on arbitrary input", () => {
+  test("never throws on arbitrary input", async () => {
     const likely = fc.constantFrom(...Array.from("\"'\\x4 ab\0\xff"));
-    fc.assert(
+    await fc.assert(
       fc.property(fc.string({ unit: likely, maxLength: 30 }), (line) => {
         expect(split(line)?.join("").length ?? 0).toBeLessThanOrEqual(line.length);
       }),

@@ -44,11 +44,11 @@ describe("KeyScanner", () => {
     expect(scan(Buffer.from(encode(["GET", "before"]) + input))).toEqual(["before"]);
   });
 
-  test("stays within its input and agrees with the parser on complete commands", () => {
+  test("stays within its input and agrees with the parser on complete commands", async () => {
     const word = fc.string({ maxLength: 6 });
     const commands = fc.array(fc.array(word, { minLength: 2, maxLength: 6 }), { maxLength: 6 });
     const tail = fc.string({ maxLength: 12 });
-    fc.assert(
+    await fc.assert(
       fc.property(commands, tail, fc.nat(80), (words, rest, cut) => {
         const whole = Buffer.from(words.map(encode).join("") + rest);
         const input = whole.subarray(0, Math.max(0, whole.length - cut));

@@ -275,8 +275,8 @@ const anyInput = fc
   });
 
 describe("CommandParser with random input", () => {
-  test("round-trips encoded commands", () => {
-    fc.assert(
+  test("round-trips encoded commands", async () => {
+    await fc.assert(
       fc.property(fc.array(anyCommand, { maxLength: 8 }), (commands) => {
         const input = commands.map((words) => encode(...words)).join("");
         expect(parseAll(input)).toEqual({ commands, end: 0 });
@@ -285,9 +285,9 @@ describe("CommandParser with random input", () => {
     );
   });
 
-  test("returns the same result however the input is split", () => {
+  test("returns the same result however the input is split", async () => {
     const anyCuts = fc.array(fc.nat({ max: 400 }), { maxLength: 12 });
-    fc.assert(
+    await fc.assert(
       fc.property(anyInput, anyCuts, (input, cuts) => {
         const ordered = cuts.filter((cut) => cut < input.length).sort((a, b) => a - b);
         expect(parseInPieces(input, ordered)).toEqual(parseAll(input));
@@ -296,8 +296,8 @@ describe("CommandParser with random input", () => {
     );
   });
 
-  test("returns the same result if the input arrives byte by byte", () => {
-    fc.assert(
+  test("returns the same result if the input arrives byte by byte", async () => {
+    await fc.assert(
       fc.property(anyInput, (input) => {
         const cuts = Array.from({ length: input.length }, (_, index) => index);
         expect(parseInPieces(input, cuts)).toEqual(parseAll(input));
@@ -309,7 +309,7 @@ describe("CommandParser with random input", () => {
   test.each([
     { who: "default limits", limits: defaultLimits, seed: 5 },
     { who: "unauthenticated limits", limits: unauthenticatedLimits, seed: 6 },
-  ])("parses corrupt input the same byte by byte with $who", ({ limits, seed }) => {
+  ])("parses corrupt input the same byte by byte with $who", async ({ limits, seed }) => {
     const odd = fc.constantFrom(
       ...["*1000000000\r\n", "*2000000\r\n", "*00001\r\n$1\r\na\r\n", "*+1\r\n", '"open\r\n'],
       ...["*1\r\n$99999999999\r\n", "*1\r\n$99999999\r\n", "*2\r\n$0\r\n\r\n$-1\r\n"],
@@ -317,7 +317,7 @@ describe("CommandParser with random input", () => {
     const right = fc
       .array(fc.oneof({ weight: 4, arbitrary: anyRequest }, odd), { minLength: 1, maxLength: 3 })
       .map((requests) => Buffer.from(requests.join(""), "latin1"));
-    fc.assert(
+    await fc.assert(
       fc.property(corrupt(right), (input) => {
         const cuts = Array.from({ length: input.length }, (_, index) => index);
         expect(parseInPieces(input, cuts, limits)).toEqual(parseAll(input, limits));
@@ -335,9 +335,9 @@ describe("CommandParser with random input", () => {
     },
   );
 
-  test("never throws on garbage", () => {
+  test("never throws on garbage", async () => {
     const likely = fc.constantFrom(...Array.from("*$-+0123456789\r\n \"'\\x\0\xff"));
-    fc.assert(
+    await fc.assert(
       fc.property(
         fc.oneof(fc.uint8Array({ maxLength: 200 }), fc.string({ unit: likely, maxLength: 60 })),
         (garbage) => {

@@ -71,12 +71,12 @@ describe("ReplyReader", () => {
     },
   );
 
-  test("returns the same replies however the input is split", () => {
+  test("returns the same replies however the input is split", async () => {
     const bytes = Buffer.from(
       "*3\r\n$5\r\nhello\r\n%1\r\n+a\r\n*2\r\n:1\r\n_\r\n-ERR x\r\n+next\r\n",
     );
     const whole = readAll(bytes);
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(fc.nat(bytes.length)), (cuts) => {
         const reader = new ReplyReader();
         const replies: ReplyValue[] = [];
@@ -109,7 +109,7 @@ function readInPieces(bytes: Uint8Array, length: number): (ReplyValue | "refused
   return replies;
 }
 
-test("parses or rejects corrupt replies the same way for any chunk size", () => {
+test("parses or rejects corrupt replies the same way for any chunk size", async () => {
   const replies = [
     "+OK",
     "-ERR x",
@@ -143,7 +143,7 @@ test("parses or rejects corrupt replies the same way for any chunk size", () => 
     .map((lines) => Buffer.from(lines.map((line) => `${line}\r\n`).join("")));
   let read = 0;
   let refused = 0;
-  fc.assert(
+  await fc.assert(
     fc.property(
       fc.oneof(stream, corrupt(stream)),
       fc.integer({ min: 2, max: 40 }),

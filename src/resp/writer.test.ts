@@ -81,8 +81,8 @@ describe("RespWriter", () => {
     expect(written(write)).toEqual({ resp2, resp3: resp3 ?? resp2 });
   });
 
-  test("writes integers of any size in decimal", () => {
-    fc.assert(
+  test("writes integers of any size in decimal", async () => {
+    await fc.assert(
       fc.property(fc.maxSafeInteger(), (value) => {
         expect(written((reply) => reply.integer(value)).resp2).toBe(`:${value}\r\n`);
       }),
@@ -94,8 +94,8 @@ describe("RespWriter", () => {
     }
   });
 
-  test("preserves its output while the buffer grows", () => {
-    fc.assert(
+  test("preserves its output while the buffer grows", async () => {
+    await fc.assert(
       fc.property(fc.array(fc.uint8Array({ maxLength: 600 }), { maxLength: 20 }), (values) => {
         const writer = new RespWriter(1);
         const expected: Buffer[] = [];

@@ -25,7 +25,7 @@ export interface NodeIdentity {
   readonly processId: number;
   /** For example, `Linux 6.1.0 x86_64`. */
   readonly os: string;
-  /** For example, `node v22.1.0`. */
+  /** For example, `node v26.1.0`. */
   readonly runtime: string;
   readonly executable: string;
   /** The path of the configuration file, or empty if there is none. */
@@ -182,6 +182,9 @@ export interface ProcessView {
   /** CPU time since startup. */
   readonly cpuUserSeconds: number;
   readonly cpuSystemSeconds: number;
+  /** The part of it that the thread of the database has used. */
+  readonly threadUserSeconds: number;
+  readonly threadSystemSeconds: number;
   /** The longest event loop stall since startup or CONFIG RESETSTAT. */
   readonly eventLoopStallMsMax: number;
   /**

@@ -80,7 +80,7 @@ function lengthRead(dispatcher: MessageDispatcher, handler: MeasuringHandler, ty
 describe("corrupt input from a peer", () => {
   const kinds = Object.keys(messagesByKind) as PeerMessage["kind"][];
 
-  test("a message is rejected, or its decoded size is bounded by the input size", () => {
+  test("a message is rejected, or its decoded size is bounded by the input size", async () => {
     const handler = new MeasuringHandler();
     const dispatcher = new MessageDispatcher(handler);
     let read = 0;
@@ -88,7 +88,7 @@ describe("corrupt input from a peer", () => {
       const message: fc.Arbitrary<PeerMessage> = messagesByKind[kind];
       const body = message.map((each) => written((writer) => writePeerMessage(each, writer)));
       const lengthOf = lengthRead(dispatcher, handler, frameTypeOf(kind));
-      fc.assert(
+      await fc.assert(
         fc.property(corrupt(body), (bytes) => {
           read++;
           expect(lengthOf(bytes)).toBeLessThanOrEqual(20 * bytes.length + 2_000);
@@ -101,10 +101,10 @@ describe("corrupt input from a peer", () => {
     expect(handler.received).toBeLessThan(read);
   });
 
-  test("a Raft message is rejected, or its decoded size is bounded by the input size", () => {
+  test("a Raft message is rejected, or its decoded size is bounded by the input size", async () => {
     const handler = new MeasuringHandler();
     const lengthOf = lengthRead(new MessageDispatcher(handler), handler, FrameType.raftMessage);
-    fc.assert(
+    await fc.assert(
       fc.property(corrupt(raftBody), (bytes) => {
         expect(lengthOf(bytes)).toBeLessThanOrEqual(3 * bytes.length + 100);
       }),
@@ -113,7 +113,7 @@ describe("corrupt input from a peer", () => {
     expect(handler.received).toBeGreaterThan(100);
   });
 
-  test("a frame is delivered intact or not at all, however the stream is split", () => {
+  test("a frame is delivered intact or not at all, however the stream is split", async () => {
     const frame = raftBody.map((body) => {
       const head = new Uint8Array(FRAME_HEADER_BYTES);
       writeSplitFrameHeader(head, 5, body);
@@ -136,7 +136,7 @@ describe("corrupt input from a peer", () => {
     };
     const frames = fc.array(frame, { minLength: 3, maxLength: 3 });
     let wholes = 0;
-    fc.assert(
+    await fc.assert(
       fc.property(
         frames.chain((given) =>
           fc.tuple(fc.constant(given), corrupt(fc.constant(Buffer.concat(given)))),
@@ -156,7 +156,7 @@ describe("corrupt input from a peer", () => {
     expect(wholes).toBeGreaterThan(100);
   });
 
-  test("a hello is rejected, or all of its fields are valid", () => {
+  test("a hello is rejected, or all of its fields are valid", async () => {
     const hello = fc.constantFrom("", "c1", "c".repeat(64)).map((clusterId) =>
       encodeHello({
         version: 7,
@@ -170,7 +170,7 @@ describe("corrupt input from a peer", () => {
       }),
     );
     let taken = 0;
-    fc.assert(
+    await fc.assert(
       fc.property(corrupt(hello), (bytes) => {
         const length = bytes.length < HELLO_PREFIX_BYTES ? "malformed" : helloLength(bytes);
         if (typeof length === "string" || length > bytes.length) return;

@@ -75,9 +75,9 @@ describe("frames", () => {
     );
   });
 
-  test("round-trip however the stream is split", () => {
+  test("round-trip however the stream is split", async () => {
     const cuts = fc.array(fc.integer({ min: 0, max: 700 }), { maxLength: 30 });
-    fc.assert(
+    await fc.assert(
       fc.property(frames, cuts, (given, lengths) => {
         const { read, fault, reader } = decode(encode(given), lengths);
         expect(fault).toBeNull();
@@ -144,9 +144,9 @@ describe("frames", () => {
     expect(types).toEqual([1]);
   });
 
-  test("of random bytes never crash the reader or make it buffer more than one frame", () => {
+  test("of random bytes never crash the reader or make it buffer more than one frame", async () => {
     let inputs = 0;
-    fc.assert(
+    await fc.assert(
       fc.property(
         fc.uint8Array({ maxLength: 400 }),
         fc.array(fc.nat(60), { maxLength: 8 }),

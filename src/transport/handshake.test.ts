@@ -277,10 +277,10 @@ describe("handshake", () => {
     expect(far.receive(Buffer.concat([near.takeSent(), Buffer.from("frames")]))).toBe(6);
   });
 
-  test("succeeds however the input is split", () => {
+  test("succeeds however the input is split", async () => {
     const records = recordHandshake();
     const input = Buffer.concat([records[0]!, records[2]!]);
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(fc.integer({ min: 1, max: 50 }), { maxLength: 200 }), (cuts) => {
         const far = acceptor();
         let at = 0;
@@ -294,10 +294,10 @@ describe("handshake", () => {
     );
   });
 
-  test("neither throws nor succeeds on random bytes, and buffers at most 512 bytes", () => {
+  test("neither throws nor succeeds on random bytes, and buffers at most 512 bytes", async () => {
     expect(UNTRUSTED_BYTES_MAX).toBeLessThanOrEqual(512);
     const start = Buffer.from(encodeHello(HELLO));
-    fc.assert(
+    await fc.assert(
       fc.property(fc.nat(start.length), fc.uint8Array({ maxLength: 300 }), (kept, noise) => {
         const far = acceptor();
         far.receive(Buffer.concat([start.subarray(0, kept), noise]));

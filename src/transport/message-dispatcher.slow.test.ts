@@ -77,11 +77,11 @@ const anyMessage: fc.Arbitrary<{ type: number; body: Uint8Array }> = fc.oneof(
 );
 
 describe("message dispatcher", () => {
-  test(`survives ${INPUTS} random bodies`, () => {
+  test(`survives ${INPUTS} random bodies`, async () => {
     const handler = new CheckingHandler();
     const dispatcher = new MessageDispatcher(handler);
     let refused = 0;
-    fc.assert(
+    await fc.assert(
       fc.property(
         fc.integer({ min: 0, max: 16 }),
         fc.uint8Array({ maxLength: 60 }),
@@ -96,10 +96,10 @@ describe("message dispatcher", () => {
     expect(refused).toBeGreaterThan(INPUTS / 4);
   });
 
-  test("survives messages that are mutated, truncated or duplicated", () => {
+  test("survives messages that are mutated, truncated or duplicated", async () => {
     const handler = new CheckingHandler();
     const dispatcher = new MessageDispatcher(handler);
-    fc.assert(
+    await fc.assert(
       fc.property(anyMessage, fc.nat(), fc.nat(255), fc.nat(3), (message, place, value, how) => {
         const body = Uint8Array.from(message.body);
         const at = body.length === 0 ? 0 : place % body.length;

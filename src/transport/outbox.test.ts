@@ -48,9 +48,11 @@ function receive(written: readonly Uint8Array[]): { type: number; body: Uint8Arr
   const pieces = new PieceAssembler(10_000_000);
   const reader = new PeerFrameReader(BULK_BODY_BYTES_MAX, {
     onFrame(type, bytes, view, from, to) {
-      if (type === FrameType.fragmentFirst) expect(pieces.first(bytes, view, from, to)).toBeNull();
-      else if (type === FrameType.fragmentNext) expect(pieces.next(bytes, from, to)).toBeNull();
+      let problem = null;
+      if (type === FrameType.fragmentFirst) problem = pieces.first(bytes, view, from, to);
+      else if (type === FrameType.fragmentNext) problem = pieces.next(bytes, from, to);
       else received.push({ type, body: new Uint8Array(bytes.subarray(from, to)) });
+      expect(problem).toBeNull();
       if (pieces.isComplete) {
         received.push({ type: pieces.type, body: pieces.body });
         pieces.clear();

@@ -32,9 +32,9 @@ function decode(type: number, bytes: Uint8Array): PeerMessage | null {
 }
 
 describe("peer message codec", () => {
-  test.each(kinds)("round-trips %s", (kind) => {
+  test.each(kinds)("round-trips %s", async (kind) => {
     const drawn: fc.Arbitrary<PeerMessage> = messagesByKind[kind];
-    fc.assert(
+    await fc.assert(
       fc.property(drawn, (message) => {
         const bytes = encode(message);
         expect(decode(frameTypeOf(kind), bytes)).toEqual(message);
@@ -44,8 +44,8 @@ describe("peer message codec", () => {
     );
   });
 
-  test("handwritten encoders produce the same bytes as the generated code", () => {
-    fc.assert(
+  test("handwritten encoders produce the same bytes as the generated code", async () => {
+    await fc.assert(
       fc.property(
         messagesByKind.forward,
         messagesByKind.forwardReply,

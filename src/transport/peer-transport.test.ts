@@ -511,7 +511,7 @@ describe.each<{ network: string; make: () => Harness }>([
   test("survives random frames from an authenticated peer", async () => {
     const harness = make();
     const node = await startNode(harness, 1, { limits: { reportBurst: 1 } });
-    for (const [type, body] of fc.sample(fc.tuple(fc.nat(255), fc.uint8Array()), 60)) {
+    for (const [type, body] of await fc.sample(fc.tuple(fc.nat(255), fc.uint8Array()), 60)) {
       const raw = await settle(harness, RawPeer.connect(harness.hostOf(3), node.address));
       raw.authenticate(identity(9), "bulk");
       await harness.until(() => raw.isTrusted);

@@ -37,16 +37,16 @@ function encodeGenerated(fields: Partial<wire.RaftMessage>): Uint8Array {
 }
 
 describe("Raft message codec", () => {
-  test("round-trips any message", () => {
-    fc.assert(
+  test("round-trips any message", async () => {
+    await fc.assert(
       fc.property(uint53, raftMessage(FROM, TO), (shard, message) => {
         expect(decode(encode(shard, message))).toEqual({ shard, message });
       }),
     );
   });
 
-  test("produces the same bytes as the generated code", () => {
-    fc.assert(
+  test("produces the same bytes as the generated code", async () => {
+    await fc.assert(
       fc.property(uint53, raftMessage(FROM, TO), (shard, message) => {
         const { snapshot, ...rest } = message;
         const generated = encodeGenerated({ ...rest, shard, snapshot: snapshot ?? undefined });

@@ -111,8 +111,8 @@ describe("golden bytes", () => {
 });
 
 describe("headers", () => {
-  test("round-trips a segment header", () => {
-    fc.assert(
+  test("round-trips a segment header", async () => {
+    await fc.assert(
       fc.property(fc.tuple(UINT53, UINT53, UINT53, UINT53, UINT53, UINT53), (numbers) => {
         const [number, previous, firstSequence, durableSequence, capacityBytes, filledBytes] =
           numbers;
@@ -154,7 +154,7 @@ describe("headers", () => {
 });
 
 describe("records", () => {
-  test("survive a round trip", () => {
+  test("survive a round trip", async () => {
     const entry = fc.record({
       shard: UINT53,
       term: UINT53,
@@ -162,7 +162,7 @@ describe("records", () => {
       type: fc.integer({ min: 0, max: 255 }),
       data: fc.uint8Array({ maxLength: 200 }),
     });
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(entry, { maxLength: 20 }), (entries) => {
         const bytes = Buffer.alloc(8192);
         const view = viewOf(bytes);

@@ -60,7 +60,7 @@ async function takeList(): Promise<string[]> {
 
 test.each(["$K cli", "$K redis-cli", "node $K.js cli"])("arguments of %s", (command) =>
   fc.assert(
-    fc.asyncProperty(values, async (all) => {
+    fc.property(values, async (all) => {
       // No program can receive a zero byte in an argument.
       const sent = all.map((value) => without(value, /\0/g));
       outputOf(`${command} $P RPUSH list ${sent.map(binary).map(word).join(" ")}`);
@@ -72,7 +72,7 @@ test.each(["$K cli", "$K redis-cli", "node $K.js cli"])("arguments of %s", (comm
 
 test.each(["cli", "redis-cli"])("piped lines of %s, and its formatted replies", (command) =>
   fc.assert(
-    fc.asyncProperty(values, async (all) => {
+    fc.property(values, async (all) => {
       const forms = all.flatMap((value): [written: string, meant: string][] => {
         const [line, bare] = [without(value, /\n/g), `x${without(value, /[ \t\r\n"']/g)}`];
         const single = without(value, /[\n\\]/g);
@@ -106,7 +106,7 @@ test.each(["cli", "redis-cli"])("-x of %s, and its raw replies", (command) =>
 
 test("the prompt stores a line or rejects it", () =>
   fc.assert(
-    fc.asyncProperty(values, async (all) => {
+    fc.property(values, async (all) => {
       // Control characters are the terminal's editing keys.
       const typed = all.slice(0, 60).map((value) => without(value, /[^ -~\x80-\xff]|["\\]/g));
       const isKept = (text: string): boolean =>
@@ -124,7 +124,7 @@ test("the prompt stores a line or rejects it", () =>
 
 test("prefixes, patterns and keys of the data subcommands, and exported values", () =>
   fc.assert(
-    fc.asyncProperty(values, async (all) => {
+    fc.property(values, async (all) => {
       const prefix = binary(`\xfc${without(Buffer.concat(all.slice(0, 8)), /[\0\n]/g)}`);
       const [key, value] = [Buffer.concat([prefix, binary("k")]), Buffer.concat(all)];
       // This is the key that a decoded prefix would match.

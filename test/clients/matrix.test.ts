@@ -7,8 +7,8 @@ import { GlideClient, GlideClientConfiguration } from "@valkey/valkey-glide";
 import { RedisStore } from "connect-redis";
 import type { SessionData } from "express-session";
 import { Redis } from "ioredis";
-import { Keyv as Keyv5 } from "keyv";
-import { Keyv as Keyv6 } from "keyv-6";
+import { Keyv as Keyv6 } from "keyv";
+import { Keyv as Keyv5 } from "keyv-5";
 import { createClient } from "redis";
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
 import { KvorumStore } from "../../src/adapters/keyv.ts";
@@ -20,11 +20,9 @@ import { outputOf } from "../support/output-of.ts";
 import { pythonWithRedis } from "../support/redis-server.ts";
 import { repeats } from "../support/scale.ts";
 
-/** Multiple I/O threads require a newer Node.js than the oldest supported version. */
-const THREADS = Number.parseInt(process.versions.node, 10) > 22 ? "2" : "1";
 const DEPLOYMENTS: readonly (readonly [string, KvorumOptions])[] = [
   ...repeats(["one node", {}], ["two workers", { workers: 2, nodes: 1 }]),
-  ["I/O threads", { flags: ["--io-threads", THREADS] }],
+  ["I/O threads", { flags: ["--io-threads", "2"] }],
   ["three nodes, three shards", { nodes: 3, shards: 3 }],
 ];
 const hasRedisPy = spawnSync(pythonWithRedis, ["-c", "import redis"]).status === 0;

@@ -31,8 +31,7 @@ def listen():
 threading.Thread(target=forever, args=[listen], daemon=True).start()
 forever(lambda: r.pipeline().incr("{c}redis-py:a").incr("{c}redis-py:b").execute())`;
 
-const hasIoThreads =
-  process.platform === "linux" && Number.parseInt(process.versions.node, 10) > 22;
+const hasIoThreads = process.platform === "linux";
 const python = newerPeer("python");
 const lab = new Lab();
 afterAll(() => lab.close());

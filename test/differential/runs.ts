@@ -46,7 +46,7 @@ export async function compareRandomRuns(
     hasFailed = true;
     throw error;
   };
-  const run = fc.asyncProperty(
+  const run = fc.property(
     fc.array(step, { maxLength: STEPS_MAX, size: "max" }),
     fc.constantFrom<2 | 3>(2, 3),
     async (steps, protocol) => {

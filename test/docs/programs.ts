@@ -11,8 +11,8 @@ const LITERAL = /^(?:[[{"']|-?\d|(?:true|false|null|undefined)\b)/;
 const SENTENCE = /^[A-Z].* .*\.$/;
 const COMPILER_OPTIONS = {
   module: "nodenext",
-  target: "es2023",
-  lib: ["es2023"],
+  target: "esnext",
+  lib: ["esnext"],
   types: ["node"],
   strict: true,
   noUncheckedIndexedAccess: true,
@@ -139,7 +139,7 @@ export function programOf(
     ${code}
     ${scaffold.epilogue ?? ""}
     assert.equal(unchecked.size, 0, "a statement whose result is shown did not run");`;
-  const options = { loader: "ts", target: "node20", format: "esm" } as const;
+  const options = { loader: "ts", target: "node26", format: "esm" } as const;
   // Fragments leave their connections open. The exit follows the disposal of `await using`.
   return `${transformSync(localize(source), options).code}\nprocess.exit();`;
 }

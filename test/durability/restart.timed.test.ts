@@ -47,9 +47,7 @@ describe("a node that is stopped and restarted", () => {
   );
 
   test("shuts down cleanly when its I/O threads have no sockets", async () => {
-    // Node.js versions before 24 support at most one I/O thread.
-    const threads = Number.parseInt(process.versions.node, 10) >= 24 ? "3" : "1";
-    const server = await KvorumServer.start(lab, { flags: ["--io-threads", threads] });
+    const server = await KvorumServer.start(lab, { flags: ["--io-threads", "3"] });
     for (let round = 0; round < 4; round++) {
       if (round > 0) await server.restart();
       expect(await server.stop()).toEqual({ code: 0, signal: null });

@@ -6,7 +6,6 @@ import { connect, type Socket } from "node:net";
 import { join } from "node:path";
 import { text } from "node:stream/consumers";
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
-import { typescriptArgs } from "../../bench/typescript.ts";
 import { KvorumServer } from "../support/kvorum-server.ts";
 import { Lab } from "../support/lab.ts";
 import { RespConnection } from "../support/resp-connection.ts";
@@ -100,7 +99,7 @@ describe("more connections than file descriptors", () => {
   test("an embedded database also keeps accepting writes", async () => {
     const program = join(import.meta.dirname, "crowded-program.ts");
     const [shell, ...limited] = limitedTo(PROGRAM_DESCRIPTORS);
-    const command = [...limited, process.execPath, ...typescriptArgs, program];
+    const command = [...limited, process.execPath, program];
     const running = lab.start(shell!, [...command, lab.freshDirectory("embedded")]);
     const port = Number((await running.waitFor(/^listens on (\d+)$/m))[1]);
     const writer = await RespConnection.open(port);

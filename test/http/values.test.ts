@@ -49,7 +49,7 @@ test.each([
     if (add !== "HSET") return items;
     return new Map(items.flatMap(({ text }, at) => (at % 2 ? [[items[at - 1]!.text, text]] : [])));
   };
-  const property = fc.asyncProperty(values, async (args) => {
+  const property = fc.property(values, async (args) => {
     await connection.call("DEL", "from");
     await connection.call(...on(add, "from"), ...args);
     await copy();

@@ -1,15 +1,14 @@
 // Builds deploy/Dockerfile without a container engine. Debian from `.ci/install --release` and
-// Node.js 24 stand in for the base image. The build has no network, and uses npm's cache.
+// this Node.js stand in for the base image. The build has no network, and uses npm's cache.
 import { execFileSync } from "node:child_process";
 import { cpSync, existsSync, mkdirSync, readFileSync, realpathSync } from "node:fs";
 import { statSync, symlinkSync } from "node:fs";
 import { basename, join, relative, resolve } from "node:path";
-import { installNode, SIMULATION_NODE } from "../../tools/test/newer-nodes.ts";
 import { type Lab, repository } from "../support/lab.ts";
 import { Container, type Image } from "./container.ts";
 
 const DEBIAN = join(repository, ".build", "image-base");
-const BASE = "node:24-bookworm-slim";
+const BASE = "node:26-bookworm-slim";
 const STEP_MS_MAX = 600_000;
 
 /** Returns whether this machine can build the image, and prints a message if it cannot. */
@@ -54,7 +53,7 @@ async function baseImage(lab: Lab): Promise<Image> {
   const layer = lab.freshDirectory("node");
   const [bin, npm] = [join(layer, "usr/local/bin"), join(layer, "usr/local/lib/npm")];
   const npmCli = realpathSync(outputOf("sh", "-c", "command -v npm"));
-  cpSync(installNode(SIMULATION_NODE)!, join(bin, "node"));
+  cpSync(process.execPath, join(bin, "node"));
   cpSync(join(npmCli, "..", ".."), npm, { recursive: true, dereference: true });
   symlinkSync("../lib/npm/bin/npm-cli.js", join(bin, "npm"));
   const image: Image = {

@@ -1,8 +1,8 @@
 // Tests the adapters for unstorage and express-session, and what `clear` deletes in all three.
 import { promisify } from "node:util";
 import { Cookie, Store } from "express-session";
-import { Keyv as Keyv5 } from "keyv";
-import { Keyv as Keyv6 } from "keyv-6";
+import { Keyv as Keyv6 } from "keyv";
+import { Keyv as Keyv5 } from "keyv-5";
 import { expect, test } from "vitest";
 import { sessionStore } from "../../src/adapters/express-session.ts";
 import { KvorumStore } from "../../src/adapters/keyv.ts";

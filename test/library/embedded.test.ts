@@ -6,7 +6,6 @@ import { syncBuiltinESMExports } from "node:module";
 import { join } from "node:path";
 import { runInNewContext } from "node:vm";
 import { afterAll, expect, test, vi } from "vitest";
-import { typescriptArgs } from "../../bench/typescript.ts";
 import { connect, open } from "../../src/index.ts";
 import { Lab } from "../support/lab.ts";
 
@@ -79,11 +78,7 @@ test("serves the same data to network clients", async () => {
 
 test("acknowledged writes survive kill -9, and one process locks the directory", async () => {
   const data = lab.freshDirectory("killed");
-  const writer = lab.start(process.execPath, [
-    ...typescriptArgs,
-    join(import.meta.dirname, "writer.ts"),
-    data,
-  ]);
+  const writer = lab.start(process.execPath, [join(import.meta.dirname, "writer.ts"), data]);
   await writer.waitFor(/^acknowledged 320$/m);
   const refusal = {
     name: "DbError",

@@ -107,3 +107,12 @@ test("Bun on macOS opens no directory with the default sync mode", async () => {
   await expect(open(directory)).rejects.toThrow("Bun on macOS does not flush the drive");
   await (await open(":memory:")).close();
 });
+
+test("an older Node.js opens no database", async () => {
+  const setVersion = (value: string): unknown =>
+    Object.defineProperty(process.versions, "node", { value });
+  const { node } = process.versions;
+  onTestFinished(() => void setVersion(node));
+  setVersion("24.24.0");
+  await expect(open(lab.freshDirectory("data"))).rejects.toThrow("requires Node.js 26 or later");
+});

@@ -1,6 +1,6 @@
 // Tests the Keyv store adapter with Keyv 5 and Keyv 6.
-import { Keyv as Keyv5 } from "keyv";
-import { Keyv as Keyv6 } from "keyv-6";
+import { Keyv as Keyv6 } from "keyv";
+import { Keyv as Keyv5 } from "keyv-5";
 import { describe, expect, test } from "vitest";
 import { KvorumStore } from "../../src/adapters/keyv.ts";
 import { type Database, open } from "../../src/index.ts";

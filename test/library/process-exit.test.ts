@@ -2,7 +2,6 @@
 // automatically afterward.
 import { join } from "node:path";
 import { afterAll, expect, test } from "vitest";
-import { typescriptArgs } from "../../bench/typescript.ts";
 import { connect, type Database, open } from "../../src/index.ts";
 import { Lab } from "../support/lab.ts";
 
@@ -11,7 +10,7 @@ const lab = new Lab();
 afterAll(() => lab.close());
 
 test("a program runs to completion, and an idle database lets it exit", async () => {
-  const args = [...typescriptArgs, join(import.meta.dirname, "lone-writes.ts")];
+  const args = [join(import.meta.dirname, "lone-writes.ts")];
   const program = lab.start(process.execPath, args);
   expect(await program.exited).toMatchObject({ code: 0 });
   expect(program.output).toContain("the end");

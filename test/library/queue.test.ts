@@ -6,7 +6,6 @@ import { getEventListeners } from "node:events";
 import { join } from "node:path";
 import { setTimeout as pause } from "node:timers/promises";
 import { afterAll, afterEach, beforeAll, describe, expect, test } from "vitest";
-import { typescriptArgs } from "../../bench/typescript.ts";
 import { changeLimits } from "../../src/base/limits/limits.ts";
 import {
   type AddResult,
@@ -416,14 +415,7 @@ describe("worker failures", () => {
     const queue = owner.queue<number>("killed", { claimMs: 500 });
     await fill(queue, 10);
     const file = join(import.meta.dirname, "queue-worker.ts");
-    const program = lab.start(process.execPath, [
-      ...typescriptArgs,
-      file,
-      url,
-      "killed",
-      "500",
-      "3",
-    ]);
+    const program = lab.start(process.execPath, [file, url, "killed", "500", "3"]);
     await program.waitFor(/begun 2/);
     await program.kill();
     const attempts = new Map<number, number>();

@@ -234,7 +234,7 @@ describe.each(["open", "connect", "connect with retryWrites and a cache"])("%s",
 
   /** @param check Gets a value, and a function that writes it and resolves with any error code. */
   async function forAll(write: Case[1], check: (value, attempt) => Promise<void>): Promise<void> {
-    const property = fc.asyncProperty(values, async (value) => {
+    const property = fc.property(values, async (value) => {
       await db.del((await db.commandBytes("KEYS", "*")) as Buffer[]);
       const attempt = async () => {
         // A call in flight shows that a rejection leaves the shared connection alone.

@@ -104,8 +104,7 @@ test("the CommonJS bundle does not import() ioredis, and includes license notice
     .filter((name) => name.endsWith(".cjs"))
     .map((name) => readFileSync(join(repository, "dist", name), "utf8"))
     .join("\n");
-  // The exception is in a string: the code of a worker thread that runs from the sources.
-  expect(text.match(/\bimport\("(?!tsx\/).*/g)).toBeNull();
+  expect(text.match(/\bimport\(".*/g)).toBeNull();
   // The build would silently inline this development dependency if the library imported it.
   expect(text.includes("ioredis")).toBe(false);
   expect(text).toMatch(/pbf .*: BSD-3-Clause\n[^]*Redistribution and use/);

@@ -22,12 +22,12 @@ import { sessionStore } from "kvorum/express-session";
 import { kvorumDriver } from "kvorum/unstorage";
 import session from "express-session";
 import { Keyv } from "keyv";
-import { Keyv as NewerKeyv } from "keyv-6";
+import { Keyv as OlderKeyv } from "keyv-5";
 
 const db = await open(":memory:", { listen: { port: 0 } });
 session({ store: sessionStore(session, db), secret: "s", resave: false, saveUninitialized: false });
 new Keyv({ store: new KvorumStore(db), namespace: "pages" });
-new NewerKeyv({ store: new KvorumStore(db), namespace: "pages" });
+new OlderKeyv({ store: new KvorumStore(db), namespace: "pages" });
 const far: Database = await connect(\`kvorum://127.0.0.1:\${db.port}\`);
 const isNew: boolean = await far.set("greeting", "hello", { ttlMs: 60_000 });
 const text: string | null = db.getSync("greeting");

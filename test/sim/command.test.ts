@@ -7,7 +7,7 @@ const ROOT = fileURLToPath(new URL("../..", import.meta.url));
 
 /** Runs the simulator, and returns its exit status and output. */
 function simulate(...args: string[]): Promise<{ readonly status: number; readonly text: string }> {
-  const command = ["--import", "./tools/strip-types.mjs", "sim/main.ts", ...args];
+  const command = ["sim/main.ts", ...args];
   return new Promise((resolve) => {
     execFile(process.execPath, command, { cwd: ROOT }, (error, out, err) => {
       const status = error === null ? 0 : typeof error.code === "number" ? error.code : -1;

@@ -1,4 +1,4 @@
-// Tests the command that npm installs, which replaces its process on Node.js 22.15 and later.
+// Tests the command that npm installs, which replaces its process on Linux.
 import { spawnSync } from "node:child_process";
 import { expect, test } from "vitest";
 import { repository } from "../support/lab.ts";

@@ -24,7 +24,7 @@ interface LineWaiter {
 /**
  * The environment for programs that tests start. A server would reject the `KVORUM_` variables of
  * the tests. The machine's extra CA certificates are not needed on loopback, and parsing them
- * quadruples the CPU time with which Node.js 20 starts.
+ * slows down the start of Node.js.
  */
 export const inheritedEnv: NodeJS.ProcessEnv = Object.fromEntries(
   Object.entries(process.env).filter(

@@ -1,6 +1,6 @@
 // Creates the upgrade archives of a release for both storage engines; see RELEASING.md.
 //
-//   npx tsx test/upgrade/make-data.ts VERSION COMMAND
+//   node test/upgrade/make-data.ts VERSION COMMAND
 //
 // COMMAND is the path of bin/kvorum in a checkout of that release, built with `npm ci`. Archives
 // that exist are kept.
@@ -35,7 +35,7 @@ import { fillAndSplit, SPLITS_LEVEL } from "./split-data.ts";
 
 const [version, path] = process.argv.slice(2);
 if (version === undefined || path === undefined) {
-  throw new Error("Usage: npx tsx test/upgrade/make-data.ts VERSION COMMAND");
+  throw new Error("Usage: node test/upgrade/make-data.ts VERSION COMMAND");
 }
 const release = releaseOf(version);
 const { commit, level } = release;

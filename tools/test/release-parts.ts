@@ -9,9 +9,7 @@ import {
   checkUnused,
   fromSource,
   simulate,
-  simulationNode,
   testSlow,
-  testNewerNodes,
   testProcesses,
 } from "./tiers.ts";
 
@@ -58,11 +56,9 @@ async function runFull(steps: Steps): Promise<void> {
   await checkSources(steps);
   await checkUnused(steps);
   await steps.test("unit tests", { projects: ["unit"] });
-  await testSlow(steps, simulationNode(steps));
+  await testSlow(steps);
   await steps.test("smoke tests", { projects: ["smoke"] });
   await testProcesses(steps);
-  // These runs check for differences between runtimes, which higher counts do not help to find.
-  await testNewerNodes(atFullScale(steps));
 }
 
 async function runDiskEngine(steps: Steps): Promise<void> {
@@ -130,7 +126,7 @@ export const RELEASE_PARTS: readonly ReleasePart[] = [
   {
     name: "simulator",
     summary: "whole clusters under simulated faults",
-    run: (steps) => simulate(steps, simulationNode(steps), availableParallelism()),
+    run: (steps) => simulate(steps, availableParallelism()),
   },
   {
     name: "disk-engine",

@@ -73,7 +73,6 @@ export async function runPart(
       KVORUM_TEST_SEED: `${seed}`,
       STRICT_TIMES: "1",
       REQUIRE_PEERS: "1",
-      NEWER_NODES: "1",
     };
     await run(new Steps(tally, variables, endMs));
   } else tally.fail("build");

@@ -10,16 +10,14 @@ const REPORTER = join(root, "tools", "test", "reporter.ts");
 const REPORTS = join(root, ".build", "reports");
 const OUTPUT_LINES_SHOWN = 30;
 /** Projects that depend on real time. The others are deterministic, so a rerun proves nothing. */
-const REAL_TIME_PROJECTS = new Set(["smoke", "bulk", "process", "timed"]);
+const REAL_TIME_PROJECTS = new Set(["smoke", "process", "timed"]);
 
-/** Which tests a run of vitest includes, and how they run. */
+/** Which tests a run of vitest includes. */
 export interface Selection {
   /** Projects of vitest.config.ts. By default all. */
   readonly projects?: readonly string[];
   /** Path filters and other arguments of vitest. */
   readonly args?: readonly string[];
-  /** The Node.js executable. By default that of the runner. */
-  readonly node?: string;
 }
 
 /**
@@ -100,7 +98,7 @@ export class Steps {
   }
 
   async #vitest(name: string, selection: Selection): Promise<VitestReport> {
-    const { projects = [], args = [], node = process.execPath } = selection;
+    const { projects = [], args = [] } = selection;
     const file = join(REPORTS, `${name.replaceAll(/\W+/g, "-")}.json`);
     mkdirSync(REPORTS, { recursive: true });
     rmSync(file, { force: true });
@@ -108,7 +106,10 @@ export class Steps {
     if (!process.stdout.isTTY) options.push("--no-color");
     options.push(...projects.map((project) => `--project=${project}`));
     const variables = { ...this.#variables, [REPORT_VARIABLE]: file };
-    const { succeeded } = await runProgram([node, VITEST, "run", ...options, ...args], variables);
+    const { succeeded } = await runProgram(
+      [process.execPath, VITEST, "run", ...options, ...args],
+      variables,
+    );
     if (!existsSync(file)) return { files: [], errors: ["vitest ended without a report"] };
     const report = JSON.parse(readFileSync(file, "utf8")) as VitestReport;
     if (report.files.length === 0) return { files: [], errors: ["no test file matches"] };

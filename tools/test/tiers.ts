@@ -1,13 +1,12 @@
 // The steps of the quick and the full test tier. vitest.config.ts assigns test files to projects.
 import { countsOf, seedOffsetOf } from "../../test/support/scale.ts";
-import { installNode, NEWER_NODES, SIMULATION_NODE } from "./newer-nodes.ts";
 import type { Priority } from "./programs.ts";
 import type { Steps } from "./steps.ts";
 import { NPM } from "../portable.mjs";
 
 /** The command that runs a TypeScript program of this repository from its source. */
 export function fromSource(...args: string[]): string[] {
-  return [process.execPath, "--import", "./tools/strip-types.mjs", ...args];
+  return [process.execPath, ...args];
 }
 
 function script(name: string): string[] {
@@ -32,20 +31,11 @@ export async function checkUnused(steps: Steps): Promise<void> {
   await steps.check("knip", script("knip"));
 }
 
-/** The Node.js executable for tests that mostly compute: a faster one if `NEWER_NODES=1`. */
-export function simulationNode(steps: Steps): string {
-  if (steps.environment["NEWER_NODES"] !== "1") return process.execPath;
-  const node = installNode(SIMULATION_NODE);
-  if (node === null) steps.tally.fail(`installation of Node ${SIMULATION_NODE}`);
-  return node ?? process.execPath;
-}
-
 type SeedKind = "short" | "replayed" | "long";
 
 /** Runs the simulator with the numbers of seeds that the test scale specifies. */
 export async function simulate(
   steps: Steps,
-  node: string,
   jobs: number,
   kinds: readonly SeedKind[] = ["short", "replayed", "long"],
   priority?: Priority,
@@ -61,7 +51,7 @@ export async function simulate(
     const [seeds, from, flags] = runs[kind];
     if (seeds === 0) continue;
     const options = [...flags, "--from", `${from}`, "--seeds", `${seeds}`, "--jobs", `${jobs}`];
-    const command = fromSource("sim/main.ts", ...options, "--no-minimize").with(0, node);
+    const command = fromSource("sim/main.ts", ...options, "--no-minimize");
     await steps.check(`simulator, ${seeds} ${kind} seeds from ${from}`, command, priority);
   }
 }
@@ -70,29 +60,15 @@ export async function simulate(
  * Runs the tests of real processes. Those with timing assertions run with nothing else in parallel.
  */
 export async function testProcesses(steps: Steps, args: readonly string[] = []): Promise<void> {
-  await steps.test("process tests", { projects: ["bulk", "process"], args });
+  await steps.test("process tests", { projects: ["process"], args });
   await steps.test("timed tests", { projects: ["timed"], args });
-}
-
-/**
- * Repeats tests on newer versions of Node.js if `NEWER_NODES=1`, as it is in CI.
- *
- * @param only The path filters to use instead of each version's own.
- */
-export async function testNewerNodes(steps: Steps, only?: readonly string[]): Promise<void> {
-  if (steps.environment["NEWER_NODES"] !== "1") return;
-  for (const { version, paths } of NEWER_NODES) {
-    const node = installNode(version);
-    if (node === null) steps.tally.fail(`installation of Node ${version}`);
-    else await steps.test(`Node ${version}`, { node, args: only ?? paths });
-  }
 }
 
 /** The steps of `npm test`. */
 export async function quickTier(steps: Steps): Promise<void> {
   await Promise.all([
     steps.test("unit tests", { projects: ["unit", "scaled"] }),
-    checkSources(steps).then(() => simulate(steps, process.execPath, 1)),
+    checkSources(steps).then(() => simulate(steps, 1)),
   ]);
   await steps.test("smoke tests", { projects: ["smoke"] });
   if (steps.tally.totals.skipped > 0 && process.platform === "linux") {
@@ -108,24 +84,21 @@ export async function quickTier(steps: Steps): Promise<void> {
 const SLOW_PARTS = 3;
 
 /** Runs the slow and the scaled tests, in parts with workers of their own. */
-export async function testSlow(steps: Steps, node: string): Promise<void> {
+export async function testSlow(steps: Steps): Promise<void> {
   for (let part = 1; part <= SLOW_PARTS; part++) {
     const args = [`--shard=${part}/${SLOW_PARTS}`];
-    await steps.test(`slow tests, part ${part}`, { projects: ["scaled", "slow"], node, args });
+    await steps.test(`slow tests, part ${part}`, { projects: ["scaled", "slow"], args });
   }
 }
 
 /** The steps of `npm run test:full`. */
 export async function fullTier(steps: Steps): Promise<void> {
-  const node = simulationNode(steps);
   // Real processes often wait. Seeds use that time, because their results do not depend on speed.
   // The short ones come last, so that both workers finish together.
-  const seeds = simulate(steps, node, 2, ["long", "replayed", "short"], "idle");
+  const seeds = simulate(steps, 2, ["long", "replayed", "short"], "idle");
   await steps.test("process tests", { projects: ["process"] });
-  await steps.test("bulk tests", { projects: ["bulk"], node });
-  await testNewerNodes(steps, ["test/smoke/"]);
   // The slow tests leave no idle time, and each simulating process needs gigabytes of memory.
   await seeds;
-  await Promise.all([testSlow(steps, node), checkUnused(steps)]);
+  await Promise.all([testSlow(steps), checkUnused(steps)]);
   await steps.test("timed tests", { projects: ["timed"] });
 }

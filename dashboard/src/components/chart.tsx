@@ -131,6 +131,7 @@ function optionsOf(
       },
       y: isLogarithmic
         ? {
+            // oxlint-disable-next-line typescript/no-unsafe-enum-assignment -- It is only a type.
             distr: 3,
             range: (_plot, from, to) => uPlot.rangeLog(from ?? 100, (to ?? 900) * 1.1, 10, true),
           }

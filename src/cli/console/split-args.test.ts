@@ -22,8 +22,8 @@ test.each([
   expect(splitArgs(line)?.map((word) => word.toString()) ?? null).toEqual(words);
 });
 
-test("parses any quoted output back into the same bytes", () => {
-  fc.assert(
+test("parses any quoted output back into the same bytes", async () => {
+  await fc.assert(
     fc.property(fc.uint8Array({ maxLength: 40 }), (bytes) => {
       expect(splitArgs(quoted(bytes))).toEqual([Buffer.from(bytes)]);
     }),

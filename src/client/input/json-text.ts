@@ -9,7 +9,6 @@ const DEPTH_MAX = 1_000;
 /** Finds every integer that may be unsafe, and a few strings that look like one. */
 const LONG_INTEGER = /(?:^|[:,[\s])-?\d{16}/;
 const MAY_NEED_ESCAPES = /[^ !#-[\]-~]/;
-const ESCAPE_QUOTE_OR_NUMBER = /\\.|"|-?\d[\d.eE+-]*/g;
 
 /**
  * Returns the JSON text of a value. As in `JSON.stringify`, `toJSON` is used, and members that are
@@ -104,17 +103,13 @@ function numberText(value: number): string {
  * @throws SyntaxError
  */
 export function decodeJson(text: string): unknown {
-  const rounded: unknown = JSON.parse(text);
-  if (!LONG_INTEGER.test(text)) return rounded;
-  // Node.js 20 does not pass the source of a number to a reviver, so parse a second time with the
-  // large integers in quotes.
-  let isInString = false;
-  const quoted = text.replaceAll(ESCAPE_QUOTE_OR_NUMBER, (token) => {
-    if (token === '"') isInString = !isInString;
-    const isLarge = !isInString && /^-?\d+$/.test(token) && !Number.isSafeInteger(Number(token));
-    return isLarge ? `"${token}"` : token;
-  });
-  return withExactIntegers(rounded, JSON.parse(quoted));
+  return LONG_INTEGER.test(text) ? JSON.parse(text, withExactInteger) : JSON.parse(text);
+}
+
+function withExactInteger(_name: string, value: unknown, context?: { source?: string }): unknown {
+  if (typeof value !== "number" || Number.isSafeInteger(value)) return value;
+  const source = context!.source!;
+  return /^-?\d+$/.test(source) ? BigInt(source) : value;
 }
 
 /** Like {@link decodeJson}, but returns undefined for a reply that is missing or is not JSON. */
@@ -126,13 +121,4 @@ export function tryDecodeJson(text: unknown): unknown {
     if ((error as Error).name === "SyntaxError") return undefined;
     throw error;
   }
-}
-
-function withExactIntegers(rounded: unknown, quoted: unknown): unknown {
-  if (typeof rounded === "number") return typeof quoted === "string" ? BigInt(quoted) : rounded;
-  if (typeof rounded !== "object" || rounded === null) return rounded;
-  const [target, source] = [rounded, quoted] as Record<string, unknown>[];
-  for (const name of Object.keys(rounded))
-    target![name] = withExactIntegers(target![name], source![name]);
-  return rounded;
 }

@@ -47,7 +47,7 @@ describe("parseSyntax", () => {
     expect(parseSyntax(text).map(short).join(" ")).toBe(expected);
   });
 
-  test("parses any line without throwing", () => {
+  test("parses any line without throwing", async () => {
     const unit = fc.constantFrom(
       "a",
       "A",
@@ -63,7 +63,7 @@ describe("parseSyntax", () => {
       " ...",
       "-",
     );
-    fc.assert(
+    await fc.assert(
       fc.property(fc.string({ unit, maxLength: 30 }), (text) => {
         expect(Array.isArray(parseSyntax(text))).toBe(true);
       }),

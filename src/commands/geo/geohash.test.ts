@@ -29,10 +29,10 @@ describe("encoding a position", () => {
     expect(geohashText(decoded(score))).toBe(text);
   });
 
-  test("round-trips to within one cell", () => {
+  test("round-trips to within one cell", async () => {
     const longitudes = fc.double({ min: -LONGITUDE_MAX, max: LONGITUDE_MAX, noNaN: true });
     const latitudes = fc.double({ min: -LATITUDE_MAX, max: LATITUDE_MAX, noNaN: true });
-    fc.assert(
+    await fc.assert(
       fc.property(longitudes, latitudes, (longitude, latitude) => {
         // As in Redis, the column on the eastern edge needs one more bit. The next test covers it.
         fc.pre((longitude + LONGITUDE_MAX) / (LONGITUDE_MAX * 2) < 1);
@@ -59,8 +59,8 @@ describe("decoding an arbitrary score", () => {
     expect(decoded(score)).toEqual({ longitude, latitude });
   });
 
-  test("always returns a position on the map", () => {
-    fc.assert(
+  test("always returns a position on the map", async () => {
+    await fc.assert(
       fc.property(fc.double({ noNaN: true }), (score) => {
         const { longitude, latitude } = decoded(score);
         expect(Math.abs(longitude)).toBeLessThanOrEqual(LONGITUDE_MAX);

@@ -94,14 +94,14 @@ describe("operations in log entries", () => {
     expect(encodeFrom(["a"], null)).toEqual(encode(2, 3, ["a"]));
   });
 
-  test("round-trips any sequence of operations", () => {
+  test("round-trips any sequence of operations", async () => {
     const word = fc.uint8Array({ maxLength: 300 });
     const operation = fc.record({
       command: fc.integer({ min: 1, max: 65535 }),
       database: fc.integer({ min: 0, max: 15 }),
       words: fc.array(word, { maxLength: 70 }),
     });
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(operation, { maxLength: 6 }), (operations) => {
         const buffer = new OperationBuffer();
         for (const { command, database, words: given } of operations) {
@@ -177,13 +177,13 @@ describe("corrupt operations", () => {
     expect(attempt(bytes)).toBe("BAD_ENTRY");
   });
 
-  test("random corruption is rejected or harmless", () => {
+  test("random corruption is rejected or harmless", async () => {
     const right = fc.constantFrom(
       whole,
       encode(5, 1, ["k", "x".repeat(300), ""]),
       encode(2, 0, []),
     );
-    fc.assert(
+    await fc.assert(
       fc.property(corrupt(right), (bytes) => {
         expect(["taken", "BAD_ENTRY"]).toContain(attempt(bytes));
       }),
@@ -191,8 +191,8 @@ describe("corrupt operations", () => {
     );
   });
 
-  test("random bytes are rejected or harmless", () => {
-    fc.assert(
+  test("random bytes are rejected or harmless", async () => {
+    await fc.assert(
       fc.property(fc.uint8Array({ maxLength: 80 }), (bytes) => {
         expect(["taken", "BAD_ENTRY"]).toContain(attempt(bytes));
       }),

@@ -199,11 +199,11 @@ describe("KEYS", () => {
     expect(tester.run("keys", "*")).toHaveLength(2);
   });
 
-  test("returns any set of keys completely", () => {
+  test("returns any set of keys completely", async () => {
     const key = fc
       .uint8Array({ maxLength: 6 })
       .map((bytes) => Buffer.from(bytes).toString("latin1"));
-    fc.assert(
+    await fc.assert(
       fc.property(fc.uniqueArray(key, { maxLength: 40 }), (keys) => {
         tester.run("flushall");
         for (const name of keys) tester.run("set", name, "v");

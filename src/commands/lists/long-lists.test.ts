@@ -94,8 +94,8 @@ function elementOf(word: number, salt: number): string {
   return String(salt % 7).repeat([0, 1, 2, 20, 127, 300, 5000][word]!);
 }
 
-test("random commands have the same effect on a list as on an array", () => {
-  fc.assert(
+test("random commands have the same effect on a list as on an array", async () => {
+  await fc.assert(
     fc.property(steps, (run) => {
       const model = new ListModel();
       for (const step of run) model.step(...step);

@@ -28,14 +28,14 @@ test("moves up to COUNT elements, and either EXACTLY that many or none", () => {
   expect(lines).toEqual([]);
 });
 
-test("matches an array model for 10,000 random moves", () => {
+test("matches an array model for 10,000 random moves", async () => {
   const tester = new CommandTester();
   const lists = { a: Array.from({ length: 300 }, (_, at) => `element-${at}`), b: [] as string[] };
   expect(runLines(tester, [[`RPUSH a ${lists.a.join(" ")}`, 300]])).toEqual([]);
   const [key, end] = [fc.constantFrom("a", "b"), fc.constantFrom("LEFT", "RIGHT")];
   const howMany = [fc.constantFrom("COUNT", "EXACTLY"), fc.integer({ min: 1, max: 40 })] as const;
   const moves = fc.tuple(key, key, end, end, ...howMany, fc.constantFrom("OBO", "BULK"));
-  for (const words of fc.sample(moves, propertyRuns(10_000, 1))) {
+  for (const words of await fc.sample(moves, propertyRuns(10_000, 1))) {
     const [source, target, from, to, selector, count, ordering] = words;
     let moved: string[] | null = null;
     if (lists[source].length >= (selector === "COUNT" ? 1 : count)) {

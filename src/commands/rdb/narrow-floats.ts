@@ -3,16 +3,13 @@
 
 const SINGLE_DIGITS_MAX = 9;
 const HALF_DIGITS_MAX = 5;
-const SIGN = 0x8000;
 const scratch = new DataView(new ArrayBuffer(4));
 
-/** The value of an IEEE 754 half-precision float. */
+/** The value of an IEEE 754 half-precision float, or NaN if it is not finite. */
 export function halfOf(bits: number): number {
-  const exponent = (bits >> 10) & 0x1f;
-  const fraction = bits & 0x3ff;
-  if (exponent === 0x1f) return NaN;
-  const units = exponent === 0 ? fraction : (0x400 + fraction) * (1 << (exponent - 1));
-  return ((bits & SIGN) === 0 ? units : -units) / (1 << 24);
+  scratch.setUint16(0, bits);
+  const value = scratch.getFloat16(0);
+  return Number.isFinite(value) ? value : NaN;
 }
 
 /** The value of a bfloat16, which is the upper half of a single-precision float. */

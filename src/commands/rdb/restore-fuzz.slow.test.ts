@@ -153,12 +153,12 @@ test("a string of the maximum length survives a snapshot, and cannot grow", () =
   expectSaved(tester);
 });
 
-test("round-trips or rejects generated values, some with a changed byte", () => {
+test("round-trips or rejects generated values, some with a changed byte", async () => {
   const tester = new CommandTester();
   const change = fc.option(fc.tuple(fc.nat(), fc.integer({ min: 1, max: 255 })), { freq: 2 });
   const accepted = new Map<number, number>();
   let rounds = 0;
-  fc.assert(
+  await fc.assert(
     fc.property(arbitraryPayload, change, (drawn, changed) => {
       const at = (changed?.[0] ?? 0) % drawn.length;
       const body = drawn.with(at, drawn[at]! ^ (changed?.[1] ?? 0));

@@ -136,8 +136,8 @@ describe("formatScore", () => {
     expect(formatScore(score)).toBe(text);
   });
 
-  test("round-trips every finite double", () => {
-    fc.assert(
+  test("round-trips every finite double", async () => {
+    await fc.assert(
       fc.property(fc.double({ noNaN: true, noDefaultInfinity: true }), (score) => {
         expect(scoreArgument(argsOf([formatScore(score)]), 1)).toBe(score + 0);
       }),

@@ -66,9 +66,9 @@ test.each<[string, number, number?]>([
   expect(parse(text, false)).toBe(unchecked);
 });
 
-test("the fast path for short decimals gives the same result as Number", () => {
+test("the fast path for short decimals gives the same result as Number", async () => {
   const digits = fc.stringMatching(/^[0-9]{0,9}$/);
-  fc.assert(
+  await fc.assert(
     fc.property(fc.constantFrom("", "-"), digits, digits, (sign, whole, fraction) => {
       const text = `${sign}${whole}.${fraction}`;
       const bytes = Buffer.from(text);

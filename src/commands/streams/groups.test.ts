@@ -707,12 +707,12 @@ describe("entries-read and lag of a group", () => {
     },
   );
 
-  test("the lag equals the number of unread entries, regardless of trimming", () => {
+  test("the lag equals the number of unread entries, regardless of trimming", async () => {
     const anyStep = fc.record({
       name: fc.constantFrom("xadd", "xreadgroup", "xtrim"),
       count: fc.integer({ min: 1, max: 4 }),
     });
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(anyStep, { maxLength: 40 }), (steps) => {
         tester.run("del", "s");
         tester.run("xgroup", "CREATE", "s", "g", "0", "MKSTREAM", "ENTRIESREAD", 0);

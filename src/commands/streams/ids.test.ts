@@ -88,8 +88,8 @@ describe("IDs as text", () => {
     expect(parse(text, syntax)).toBe(expected);
   });
 
-  test("every ID survives formatting and parsing", () => {
-    fc.assert(
+  test("every ID survives formatting and parsing", async () => {
+    await fc.assert(
       fc.property(pair, ([ms, seq]) => {
         const reply = new ReplyRecorder();
         replyId(idOf(ms, seq), reply);
@@ -103,8 +103,8 @@ describe("IDs as text", () => {
 describe("IDs as numbers", () => {
   const asNumber = ([ms, seq]: [bigint, bigint]): bigint => (ms << 64n) + seq;
 
-  test("compare numerically, and their map keys have the same order", () => {
-    fc.assert(
+  test("compare numerically, and their map keys have the same order", async () => {
+    await fc.assert(
       fc.property(pair, pair, (left, right) => {
         const [a, b] = [idOf(...left), idOf(...right)];
         const order = Math.sign(a.compare(b));
@@ -218,8 +218,8 @@ describe("64-bit integers", () => {
     return BigInt(reply.take() as number | bigint);
   };
 
-  test("support parsing, serialization, addition and subtraction", () => {
-    fc.assert(
+  test("support parsing, serialization, addition and subtraction", async () => {
+    await fc.assert(
       fc.property(value, value, fc.integer(), (left, right, more) => {
         const int = read(left);
         expect(shown(int)).toBe(left);

@@ -98,13 +98,13 @@ describe("INCR, DECR, INCRBY and DECRBY", () => {
     },
   );
 
-  test("compute every 64-bit sum exactly, and reject any overflow", () => {
+  test("compute every 64-bit sum exactly, and reject any overflow", async () => {
     const edge = fc.constantFrom(INT64_MIN, INT64_MAX, 2n ** 53n, -(2n ** 53n), 0n, 2n ** 32n);
     const near = fc.tuple(edge, fc.bigInt(-3n, 3n)).map(([base, off]) => base + off);
     const value = fc
       .oneof(near, fc.bigInt(INT64_MIN, INT64_MAX))
       .filter((number) => number >= INT64_MIN && number <= INT64_MAX);
-    fc.assert(
+    await fc.assert(
       fc.property(value, value, (start, increment) => {
         tester.run("set", "k", start);
         const sum = start + increment;

@@ -98,7 +98,7 @@ function resultOrError<T>(read: () => T): T | DbError {
 test.each([
   { what: "random", files: anyFile, seed: 1 },
   { what: "corrupt", files: corrupt(anyFile), seed: 2 },
-])("a $what file is accepted, or rejected with a valid line number", ({ files, seed }) => {
+])("a $what file is accepted, or rejected with a valid line number", async ({ files, seed }) => {
   const counts = { rejected: 0, accepted: 0 };
   const check = (bytes: Uint8Array): void => {
     const text = textFrom(Buffer.from(bytes));
@@ -121,6 +121,6 @@ test.each([
     expect(numbers.filter(([, value]) => !Number.isFinite(value))).toEqual([]);
     counts.accepted++;
   };
-  fc.assert(fc.property<[Uint8Array]>(files, check), propertyRuns(4_000, seed));
+  await fc.assert(fc.property<[Uint8Array]>(files, check), propertyRuns(4_000, seed));
   expect(Math.min(counts.rejected, counts.accepted)).toBeGreaterThan(40);
 });

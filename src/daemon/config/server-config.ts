@@ -252,7 +252,7 @@ function ioThreadsOf(values: SettingValues, workers: number): number {
   }
   if (count > ioThreadsMax()) {
     const here = `this is ${runtimeName} on ${process.platform}`;
-    throw badConfig(`--io-threads ${count} requires Node.js 22.12 or later on Linux, but ${here}`);
+    throw badConfig(`--io-threads ${count} requires Node.js on Linux, but ${here}`);
   }
   return count;
 }

@@ -3,9 +3,6 @@ import module from "node:module";
 import { setFlagsFromString } from "node:v8";
 import { isNodeJs } from "../../platform/system/runtime.ts";
 
-/** V8 has Maglev, its fast optimizing compiler, since Node.js 22. */
-const HAS_MAGLEV = Number.parseInt(process.versions.v8) >= 12;
-
 /** The options by their V8 flag names. */
 export const v8Options: Readonly<Record<string, number>> = {
   // The inlining limits in bytes of bytecode, per function and in total, so that a command's hot
@@ -16,7 +13,7 @@ export const v8Options: Readonly<Record<string, number>> = {
   // every 10 MB of new buffers. That costs a fifth of the CPU time of nodes that are being filled.
   "heap-growing-percent": 100,
   // Most functions run once per batch of commands, so a new node reaches the default of 400 late.
-  ...(HAS_MAGLEV && { "invocation-count-for-maglev": 100 }),
+  "invocation-count-for-maglev": 100,
 };
 
 /**
@@ -43,5 +40,5 @@ function allowChangedIteratorResults(): void {
 
 /** Writes the launcher's compile cache, which Node.js would otherwise do only on a clean exit. */
 export function saveCompileCache(): void {
-  (module as { flushCompileCache?: () => void }).flushCompileCache?.();
+  if (isNodeJs) module.flushCompileCache();
 }

@@ -1,5 +1,5 @@
-// Counts the CPU cores that this process may use. Node.js 20 reports all cores of the host,
-// regardless of the CPU quota of a container or systemd unit.
+// Counts the CPU cores that this process may use. The runtime's own count does not cover
+// the quotas of all control groups above the process.
 import { availableParallelism } from "node:os";
 import { cpuLimit } from "./control-groups.ts";
 

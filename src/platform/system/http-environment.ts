@@ -48,29 +48,16 @@ export function hostOf(url: URL): string {
 /**
  * Returns the runtime's certificate authorities and those of `AWS_CA_BUNDLE`, or undefined if that
  * adds none.
- *
- * @param runtime Lacks `getCACertificates` before Node.js 22.15.
  */
-export function authoritiesOf(
-  environment: Environment,
-  warn: Warn,
-  runtime: { rootCertificates: readonly string[]; getCACertificates?: () => string[] } = tls,
-): string[] | undefined {
-  const read = (variable: string): string[] => {
-    const file = environment[variable];
-    if (!file) return [];
-    try {
-      const text = readFileSync(file, "utf8");
-      if (text.includes("CERTIFICATE-----")) return [text];
-      warn(`${variable} is ignored, because ${file} contains no PEM certificate`);
-    } catch (error) {
-      warn(`${variable} is ignored, because ${file} cannot be read (${String(codeOf(error))})`);
-    }
-    return [];
-  };
-  const bundle = read("AWS_CA_BUNDLE");
-  if (bundle.length === 0) return undefined;
-  return bundle.concat(
-    runtime.getCACertificates?.() ?? runtime.rootCertificates.concat(read("NODE_EXTRA_CA_CERTS")),
-  );
+export function authoritiesOf(environment: Environment, warn: Warn): string[] | undefined {
+  const file = environment["AWS_CA_BUNDLE"];
+  if (!file) return undefined;
+  try {
+    const text = readFileSync(file, "utf8");
+    if (text.includes("CERTIFICATE-----")) return [text, ...tls.getCACertificates()];
+    warn(`AWS_CA_BUNDLE is ignored, because ${file} contains no PEM certificate`);
+  } catch (error) {
+    warn(`AWS_CA_BUNDLE is ignored, because ${file} cannot be read (${String(codeOf(error))})`);
+  }
+  return undefined;
 }

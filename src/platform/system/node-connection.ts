@@ -32,7 +32,7 @@ const readView = viewOf(readBuffer);
 
 /**
  * The private handle of a Node socket. The socket's constructor accepts one, but the public types
- * omit it.
+ * allow only a bound socket.
  */
 interface SocketInternals {
   _handle?: { readonly fd?: number; readonly useUserBuffer?: unknown } | null;
@@ -86,7 +86,7 @@ export class NodeConnection implements Connection {
       if (!movable) return raw;
       internals._handle = null;
       const options = { handle, onread, highWaterMark: WRITE_HIGH_WATER_BYTES };
-      return new net.Socket(options as net.SocketConstructorOpts);
+      return new net.Socket(options as unknown as net.SocketConstructorOpts);
     });
     connection.remote = remote;
     connection.local = local;

@@ -9,9 +9,9 @@ import type { Disk, DiskDone, DiskFile, DiskLock, OpenOptions, ThreadPool } from
 import { DiskPace, READ_LIMITS } from "../disk-pace.ts";
 import { markBlockingCall } from "./blocking-calls.ts";
 import { lacksDescriptors, withDescriptor } from "./descriptors.ts";
-import { FreeSpaceMeter } from "./file-systems.ts";
+import { freeBytesOf } from "./file-systems.ts";
 import { lockDirectory } from "./node-lock.ts";
-import { hasWeakSync, isNodeJs } from "./runtime.ts";
+import { hasWeakSync, isNodeJs, rejectOlderRuntime } from "./runtime.ts";
 import { SharedPool } from "./shared-pool.ts";
 import { syncWindowsDirectory, whenUnused } from "./windows-files.ts";
 
@@ -47,10 +47,10 @@ interface DiskOwner {
 export class NodeDisk implements Disk {
   readonly sharedPool: ThreadPool | undefined;
   readonly #onWait: () => void;
-  readonly #freeSpace = new FreeSpaceMeter();
 
   /** @param onWait Called when a call has to wait for a free file descriptor. */
   constructor(onWait: () => void = () => {}, owner?: DiskOwner) {
+    rejectOlderRuntime();
     const onFailed = (error: unknown): void =>
       owner?.report("warn", "disk probe failed", { error: String(error) });
     this.sharedPool = owner?.isEmbedded === true ? new SharedPool(onFailed) : undefined;
@@ -118,7 +118,7 @@ export class NodeDisk implements Disk {
   }
 
   freeBytes(directory: string): Promise<number> {
-    return this.#freeSpace.bytes(directory);
+    return freeBytesOf(directory);
   }
 
   /** @throws DbError `BAD_CONFIG` if synced writes may not survive a power failure. */

@@ -5,6 +5,7 @@ import http, { type RequestListener } from "node:http";
 import https from "node:https";
 import { type AddressInfo, connect } from "node:net";
 import { pipeline } from "node:stream";
+import { getCACertificates } from "node:tls";
 import { buffer } from "node:stream/consumers";
 import { fileURLToPath } from "node:url";
 import { afterEach, describe, expect, onTestFinished, test, vi } from "vitest";
@@ -103,12 +104,10 @@ test("unusable variables cause warnings without secrets", async () => {
   expect(warnings).toEqual([expect.not.stringMatching("secret"), expect.stringMatching("ENOENT")]);
 });
 
-test("a bundle adds to the authorities, also without getCACertificates", () => {
-  const files = [fileOf("authority.pem"), fileOf("other-authority.pem")];
-  const environment = { AWS_CA_BUNDLE: files[0], NODE_EXTRA_CA_CERTS: files[1] };
-  const [bundle, extra] = files.map((file) => readFileSync(file, "utf8"));
-  const runtime = { rootCertificates: ["root"] };
-  expect(authoritiesOf(environment, noWarning, runtime)).toEqual([bundle, "root", extra]);
+test("a bundle adds to the authorities", () => {
+  const file = fileOf("authority.pem");
+  const expected = [readFileSync(file, "utf8"), ...getCACertificates()];
+  expect(authoritiesOf({ AWS_CA_BUNDLE: file }, noWarning)).toEqual(expected);
 });
 
 describe.each(["http", "https"])("an %s proxy", (scheme) => {

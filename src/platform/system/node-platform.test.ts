@@ -84,13 +84,9 @@ describe("NodeDisk on the real file system", () => {
       await lockDirectory(${JSON.stringify(directory)});
       setInterval(() => {}, 1000);
       console.log("held");`;
-    const child = spawn(
-      process.execPath,
-      ["--import", "tsx", "--input-type=module", "-e", script],
-      {
-        stdio: ["ignore", "pipe", "inherit"],
-      },
-    );
+    const child = spawn(process.execPath, ["--input-type=module", "-e", script], {
+      stdio: ["ignore", "pipe", "inherit"],
+    });
     await once(child.stdout, "data");
     await expect(disk.lock(directory)).rejects.toMatchObject({ code: "EBUSY" });
     child.kill("SIGKILL");
@@ -117,7 +113,7 @@ describe("NodeDisk on the real file system", () => {
       setTimeout(() => { for (const fd of taken) closeSync(fd); }, 200);
       await opened;
       console.log("opened");`;
-    const node = [process.execPath, "--import", "tsx", "--input-type=module", "-e", script];
+    const node = [process.execPath, "--input-type=module", "-e", script];
     const child = spawn("sh", ["-c", 'ulimit -n 100; exec "$@"', "sh", ...node], {
       stdio: ["ignore", "pipe", "inherit"],
     });

@@ -3,12 +3,6 @@ import { Worker } from "node:worker_threads";
 import type { Thread, ThreadListener, Threads } from "../threads.ts";
 
 /**
- * Registers a TypeScript loader for tests, which run the sources. Node 20 cannot load TypeScript
- * itself.
- */
-const TYPESCRIPT_LOADER = 'import("tsx/esm/api").then(({ register }) => register()).then(() => ';
-
-/**
  * Runs the same module in each thread. The module receives the shared memory as its `workerData`.
  */
 export class NodeThreads implements Threads {
@@ -24,15 +18,8 @@ export class NodeThreads implements Threads {
   }
 
   start(memory: SharedArrayBuffer, { onKnock, onFailed }: ThreadListener): Thread {
-    const { href } = this.#module;
     // Threads must not inherit the Node options of this process.
-    const options = { workerData: memory, execArgv: [] };
-    const worker = href.endsWith(".ts")
-      ? new Worker(`${TYPESCRIPT_LOADER}import(${JSON.stringify(href)}))`, {
-          ...options,
-          eval: true,
-        })
-      : new Worker(this.#module, options);
+    const worker = new Worker(this.#module, { workerData: memory, execArgv: [] });
     let hasEnded = false;
     const fail = (error: Error): void => {
       if (!hasEnded) onFailed(error);

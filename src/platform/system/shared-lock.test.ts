@@ -32,7 +32,7 @@ describe.runIf(process.platform === "linux")("the lock of a shared directory", (
       await lockShared(${JSON.stringify(directory)}, "NFS");
       setInterval(() => {}, 1000);
       console.log("held");`;
-    const node = ["--import", "tsx", "--input-type=module", "-e", script];
+    const node = ["--input-type=module", "-e", script];
     const child = spawn(process.execPath, node, { stdio: ["ignore", "pipe", "inherit"] });
     await once(child.stdout, "data");
     await expect(lockShared(directory, "NFS")).rejects.toMatchObject({ code: "EBUSY" });

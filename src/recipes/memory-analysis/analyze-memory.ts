@@ -151,12 +151,7 @@ function groupBy<Name>(
   weight: number,
   nameOf: (key: MeasuredKey) => Name,
 ): UsageGroup<Name>[] {
-  const groups = new Map<Name, MeasuredKey[]>();
-  for (const key of keys) {
-    const name = nameOf(key);
-    if (groups.has(name)) groups.get(name)!.push(key);
-    else groups.set(name, [key]);
-  }
+  const groups = Map.groupBy(keys, nameOf);
   const usages = Array.from(groups, ([name, members]) => ({ name, ...usageOf(members, weight) }));
   return usages.toSorted((left, right) => right.bytes - left.bytes);
 }

@@ -3,9 +3,9 @@ import * as fc from "fast-check";
 import { expect, test } from "vitest";
 import { EndedSessions } from "./ended-sessions.ts";
 
-test("contains the added sessions, and merges adjacent ranges", () => {
+test("contains the added sessions, and merges adjacent ranges", async () => {
   const run = fc.tuple(fc.integer({ min: 1, max: 60 }), fc.integer({ min: 0, max: 8 }));
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(run, { maxLength: 20 }), (added) => {
       const ended = new EndedSessions();
       const expected = new Set<number>();

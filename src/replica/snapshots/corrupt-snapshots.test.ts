@@ -81,12 +81,12 @@ const state = madeState();
 const pieces = piecesOf(state);
 const digest = state.keyspace.digest(false);
 
-test("rejects a file with any corruption", () => {
+test("rejects a file with any corruption", async () => {
   expect(pieces.length).toBeGreaterThan(10);
   expect(outcome(pieces)).toBe(digest);
   const whole = Buffer.concat(pieces);
   let refused = 0;
-  fc.assert(
+  await fc.assert(
     fc.property(corrupt(fc.constant(whole)), fc.integer({ min: 100, max: 5_000 }), (bytes, cut) => {
       if (Buffer.compare(bytes, whole) === 0) return;
       const count = Math.ceil(bytes.length / cut);
@@ -104,7 +104,7 @@ test("rejects a file with any corruption", () => {
 test.each([
   { name: "chunk", kind: Section.keyspace, seed: 27 },
   { name: "session table", kind: Section.sessions, seed: 28 },
-])("rejects a malformed $name even if its checksum is valid", ({ kind, seed }) => {
+])("rejects a malformed $name even if its checksum is valid", async ({ kind, seed }) => {
   const places = pieces.flatMap((piece, at) => {
     return at > 0 && viewOf(piece).getUint32(0, true) === kind ? [at] : [];
   });
@@ -114,7 +114,7 @@ test.each([
     return fc.tuple(fc.constant(place), corrupt(fc.constant(payload)));
   });
   let refused = 0;
-  fc.assert(
+  await fc.assert(
     fc.property(drawn, ([place, payload]) => {
       const result = outcome(pieces.with(place, Buffer.from(makeSection(kind, payload))));
       // The load succeeds if only a value has changed, which only the checksum could detect.
@@ -126,7 +126,7 @@ test.each([
   expect(refused).toBeGreaterThan(25);
 });
 
-test("rejects invalid metadata", () => {
+test("rejects invalid metadata", async () => {
   const right = encodeMeta(META).subarray(SECTION_HEADER_BYTES);
   let refused = 0;
   const check = (payload: Uint8Array): void => {
@@ -138,6 +138,6 @@ test("rejects invalid metadata", () => {
     check(Buffer.from(text));
   }
   expect(refused).toBe(7);
-  fc.assert(fc.property(corrupt(fc.constant(right)), check), propertyRuns(300, 29));
+  await fc.assert(fc.property(corrupt(fc.constant(right)), check), propertyRuns(300, 29));
   expect(refused).toBeGreaterThan(200);
 });

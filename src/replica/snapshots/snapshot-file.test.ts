@@ -35,9 +35,9 @@ describe("snapshot sections", () => {
     expect(Buffer.from(magicOf(2)).toString("hex")).toBe("4b56534e41500004");
   });
 
-  test("are parsed the same however the stream is chunked", () => {
+  test("are parsed the same however the stream is chunked", async () => {
     const cuts = fc.array(fc.nat(STREAM.length), { maxLength: 6 });
-    fc.assert(
+    await fc.assert(
       fc.property(cuts, (places) => {
         const sorted = [0, ...places.toSorted((left, right) => left - right), STREAM.length];
         const pieces = sorted.slice(1).map((end, at) => STREAM.subarray(sorted[at], end));

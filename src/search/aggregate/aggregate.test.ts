@@ -234,7 +234,7 @@ describe("errors", () => {
     expect(() => run("LOAD *", [{ t: "x".repeat(1000) }])).toThrow("of memory");
   });
 
-  test("random input gives a result or a one-line SearchError", () => {
+  test("random input gives a result or a one-line SearchError", async () => {
     const pick = (text: string): fc.Arbitrary<string> => fc.constantFrom(...text.split(" "));
     const noise = fc.string({ unit: fc.nat(255).map((code) => String.fromCharCode(code)) });
     const names = pick(
@@ -272,7 +272,7 @@ describe("errors", () => {
         if (!(error instanceof SearchError) || /[\r\n]/.test(error.message)) throw error;
       }
     };
-    fc.assert(fc.property(fc.array(clause, { minLength: 1, maxLength: 3 }), check), {
+    await fc.assert(fc.property(fc.array(clause, { minLength: 1, maxLength: 3 }), check), {
       seed: 1,
       numRuns: 3000,
     });

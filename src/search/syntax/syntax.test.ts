@@ -314,7 +314,7 @@ describe("random input causes only errors that can be sent as replies", () => {
     ["dialect 1", queries, (parts) => parse(parts.join(""), 1)],
     ["dialect 2", queries, (parts) => parse(parts.join(""), 2)],
     ["FT.SEARCH", split(searches), (parts) => parseSearch(parts, index)],
-  ])("%s", (_name, samples, run) => {
+  ])("%s", async (_name, samples, run) => {
     let parsed = 0;
     const property = fc.property(mutations(samples), (parts) => {
       try {
@@ -324,7 +324,7 @@ describe("random input causes only errors that can be sent as replies", () => {
         if (!(error instanceof SearchError) || /[\r\n]/.test(error.message)) throw error;
       }
     });
-    fc.assert(property, propertyRuns(2_000));
+    await fc.assert(property, propertyRuns(2_000));
     expect(parsed).toBeGreaterThan(100);
   });
 });

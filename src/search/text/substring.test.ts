@@ -3,7 +3,7 @@ import * as fc from "fast-check";
 import { expect, test } from "vitest";
 import { Substring } from "./substring.ts";
 
-test("counts the positions at which the part starts", () => {
+test("counts the positions at which the part starts", async () => {
   const text = (maxLength: number) => fc.string({ unit: fc.constantFrom("a", "b"), maxLength });
   const property = fc.property(text(30), text(5), (whole, part) => {
     const starts = Array.from({ length: whole.length + 1 }, (_, at) => whole.startsWith(part, at));
@@ -11,5 +11,5 @@ test("counts the positions at which the part starts", () => {
     const count = new Substring(Buffer.from(part)).countIn(bytes, 1, bytes.length - 1);
     expect(count).toBe(starts.filter(Boolean).length);
   });
-  fc.assert(property, { seed: 1, numRuns: 500 });
+  await fc.assert(property, { seed: 1, numRuns: 500 });
 });

@@ -2,7 +2,7 @@
 import { Buffer } from "node:buffer";
 import { latin1, viewOf } from "../../base/bytes.ts";
 import { limits } from "../../base/limits/limits.ts";
-import { brainFloatOf, halfOf } from "../../commands/rdb/narrow-floats.ts";
+import { brainFloatOf } from "../../commands/rdb/narrow-floats.ts";
 import type { VectorField, VectorType } from "../definition.ts";
 import type { StoredDocument } from "../documents.ts";
 
@@ -19,15 +19,11 @@ interface ElementType {
 const ELEMENT_TYPES: Record<VectorType, ElementType> = {
   FLOAT64: { bytes: 8, read: (view, at) => view.getFloat64(at, true), round: (value) => value },
   FLOAT32: { bytes: 4, read: (view, at) => view.getFloat32(at, true), round: Math.fround },
-  FLOAT16: {
-    bytes: 2,
-    read: (view, at) => halfOf(view.getUint16(at, true)),
-    round: (value) => roundFloat(value, 10, 15),
-  },
+  FLOAT16: { bytes: 2, read: (view, at) => view.getFloat16(at, true), round: Math.f16round },
   BFLOAT16: {
     bytes: 2,
     read: (view, at) => brainFloatOf(view.getUint16(at, true)),
-    round: (value) => roundFloat(value, 7, 127),
+    round: roundToBrainFloat,
   },
   INT8: { bytes: 1, read: (view, at) => view.getInt8(at), round: (value) => toByte(value, -128) },
   UINT8: { bytes: 1, read: (view, at) => view.getUint8(at), round: (value) => toByte(value, 0) },
@@ -46,7 +42,8 @@ const POWERS_OF_TEN = Float64Array.from({ length: 23 }, (_, power) => Number(`1e
 const DIGITS_ERROR = 1e-14;
 const [COMMA, MINUS, POINT, ZERO] = [0x2c, 0x2d, 0x2e, 0x30];
 
-function roundFloat(value: number, fractionBits: number, exponentMax: number): number {
+function roundToBrainFloat(value: number): number {
+  const [fractionBits, exponentMax] = [7, 127];
   const exponent = Math.max(Math.floor(Math.log2(Math.abs(value))), 1 - exponentMax);
   // Doubles of this size are as far apart as the type's values, so the addition rounds to even.
   const shift = 1.5 * 2 ** (52 + exponent - fractionBits);

@@ -150,6 +150,7 @@ describe("INFO", () => {
       slave1: "ip=10.0.0.3,port=6379,state=online,offset=90,lag=2",
       master_repl_offset: "100",
       used_cpu_user: "1.500000",
+      used_cpu_user_main_thread: "1.000000",
       cluster_enabled: "1",
       db0: "keys=12,expires=0,avg_ttl=0",
       db15: "keys=1,expires=0,avg_ttl=0",
@@ -180,8 +181,7 @@ describe("INFO", () => {
     for (const [title, fields] of fieldsOf(REDIS_FIELDS.trim())) {
       for (const field of fields) if (ours.get(title)?.has(field) !== true) missing.push(field);
     }
-    // Node.js 20 cannot measure the CPU time of a single thread.
-    expect(missing).toEqual(["used_cpu_sys_main_thread", "used_cpu_user_main_thread"]);
+    expect(missing).toEqual([]);
   });
 
   test("reports blocked clients, failed authentication and event loop statistics", async () => {

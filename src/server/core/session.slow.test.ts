@@ -27,9 +27,9 @@ describe("reply order", () => {
   test("any completion order produces the same replies", async () => {
     const anyLine = fc.constantFrom("put", "see", "slowsee", "PING", "ECHO");
     await fc.assert(
-      fc.asyncProperty(
+      fc.property(
         fc.array(anyLine, { minLength: 1, maxLength: 20 }),
-        fc.infiniteStream(fc.nat()),
+        fc.iterator(fc.nat(), { minLength: Infinity }),
         fc.boolean(),
         async (names, chance, leads) => {
           const tester = await ServerTester.start();
@@ -37,7 +37,7 @@ describe("reply order", () => {
           const client = tester.connect();
           client.send(names.map((name, place) => `${name} ${100 + place}\r\n`).join(""));
           while (tester.backend.open.length > 0) {
-            tester.answer(chance.next().value % tester.backend.open.length);
+            tester.answer(chance.next().value! % tester.backend.open.length);
           }
           expect(client.replies()).toBe(names.map((_, place) => `$3 ${100 + place}`).join(" "));
         },
@@ -121,7 +121,7 @@ describe("fragmented input", () => {
     expect(expected).toContain("$3 bob");
     const anyCuts = fc.array(fc.nat({ max: input.length }), { maxLength: 30 });
     await fc.assert(
-      fc.asyncProperty(anyCuts, async (cuts) => {
+      fc.property(anyCuts, async (cuts) => {
         const client = (await ServerTester.start()).connect();
         const ends = [...new Set(cuts), input.length].sort((a, b) => a - b);
         let at = 0;
@@ -149,7 +149,7 @@ describe("fragmented input", () => {
     );
     const anyInput = fc.array(anyRequest, { maxLength: 12 }).map((all) => all.join(""));
     await fc.assert(
-      fc.asyncProperty(anyInput, fc.array(fc.nat({ max: 300 })), async (text, cuts) => {
+      fc.property(anyInput, fc.array(fc.nat({ max: 300 })), async (text, cuts) => {
         const tester = await ServerTester.start();
         const outcomes = [[], cuts].map((places) => {
           const client = tester.connect();
@@ -310,7 +310,7 @@ describe("fragmented input", () => {
     const tester = await ServerTester.start();
     const witness = tester.connect();
     const likely = fc.constantFrom(...Array.from("*$-0123\r\n \"'aPING\0\xff"));
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(fc.string({ unit: likely, maxLength: 40 }), { maxLength: 5 }), (all) => {
         const client = tester.connect();
         for (const piece of all) client.send(Buffer.from(piece, "latin1"));

@@ -166,6 +166,8 @@ function cpuFields(server: RespServer): InfoField[] {
     ["used_cpu_user", process.cpuUserSeconds.toFixed(6)],
     ["used_cpu_sys_children", "0.000000"],
     ["used_cpu_user_children", "0.000000"],
+    ["used_cpu_sys_main_thread", process.threadSystemSeconds.toFixed(6)],
+    ["used_cpu_user_main_thread", process.threadUserSeconds.toFixed(6)],
   ];
 }
 

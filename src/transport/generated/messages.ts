@@ -172,7 +172,7 @@ export function readRaftMessage(pbf: PbfReader, end?: number): RaftMessage {
     else if (field === 9) obj.rejectHint = pbf.readVarint();
     else if (field === 10) obj.rejectHintTerm = pbf.readVarint();
     else if (field === 11) obj.context = pbf.readVarint();
-    else if (field === 12) obj.snapshot = readSnapshotMetadata(pbf, pbf.readVarint() + pbf.pos);
+    else if (field === 12) obj.snapshot = readSnapshotMetadata(pbf, pbf.readVarint() + pbf.pos, obj.snapshot);
     else if (field === 15) obj.entries.push(readEntry(pbf, pbf.readVarint() + pbf.pos));
   }
   return obj;
@@ -233,8 +233,8 @@ export interface SnapshotMetadata {
 }
 
 /** Decodes `SnapshotMetadata`. Missing fields are zero, empty or undefined. */
-export function readSnapshotMetadata(pbf: PbfReader, end?: number): SnapshotMetadata {
-  const obj: Filling<SnapshotMetadata> = {
+export function readSnapshotMetadata(pbf: PbfReader, end?: number, begun?: SnapshotMetadata): SnapshotMetadata {
+  const obj: Filling<SnapshotMetadata> = (begun as Filling<SnapshotMetadata> | undefined) ?? {
     index: 0,
     term: 0,
     conf: undefined,
@@ -243,7 +243,7 @@ export function readSnapshotMetadata(pbf: PbfReader, end?: number): SnapshotMeta
   while ((field = pbf.nextField(end))) {
     if (field === 1) obj.index = pbf.readVarint();
     else if (field === 2) obj.term = pbf.readVarint();
-    else if (field === 3) obj.conf = readConfState(pbf, pbf.readVarint() + pbf.pos);
+    else if (field === 3) obj.conf = readConfState(pbf, pbf.readVarint() + pbf.pos, obj.conf);
   }
   return obj;
 }
@@ -265,8 +265,8 @@ export interface ConfState {
 }
 
 /** Decodes `ConfState`. Missing fields are zero, empty or undefined. */
-export function readConfState(pbf: PbfReader, end?: number): ConfState {
-  const obj: Filling<ConfState> = {
+export function readConfState(pbf: PbfReader, end?: number, begun?: ConfState): ConfState {
+  const obj: Filling<ConfState> = (begun as Filling<ConfState> | undefined) ?? {
     voters: [],
     votersOutgoing: [],
     learners: [],
@@ -360,7 +360,7 @@ export function readSnapshotChunk(pbf: PbfReader, end?: number): SnapshotChunk {
     else if (field === 3) obj.sequence = pbf.readVarint();
     else if (field === 4) obj.term = pbf.readVarint();
     else if (field === 5) obj.last = pbf.readBoolean();
-    else if (field === 6) obj.metadata = readSnapshotMetadata(pbf, pbf.readVarint() + pbf.pos);
+    else if (field === 6) obj.metadata = readSnapshotMetadata(pbf, pbf.readVarint() + pbf.pos, obj.metadata);
     else if (field === 7) obj.totalBytes = pbf.readVarint();
     else if (field === 8) obj.indexMin = pbf.readVarint();
     else if (field === 15) obj.data = pbf.readBytes();
@@ -1070,7 +1070,7 @@ export function readNodeLoad(pbf: PbfReader, end?: number): NodeLoad {
     else if (field === 3) obj.crossSlotCommands = pbf.readVarint();
     else if (field === 4) pbf.readPackedVarint(obj.slots);
     else if (field === 5) obj.isMapped = pbf.readBoolean();
-    else if (field === 6) obj.keyUse = readKeyUse(pbf, pbf.readVarint() + pbf.pos);
+    else if (field === 6) obj.keyUse = readKeyUse(pbf, pbf.readVarint() + pbf.pos, obj.keyUse);
     else if (field === 7) obj.runPermille = pbf.readVarint();
     else if (field === 8) obj.clientBytes = pbf.readVarint();
   }
@@ -1099,8 +1099,8 @@ export interface KeyUse {
 }
 
 /** Decodes `KeyUse`. Missing fields are zero, empty or undefined. */
-export function readKeyUse(pbf: PbfReader, end?: number): KeyUse {
-  const obj: Filling<KeyUse> = {
+export function readKeyUse(pbf: PbfReader, end?: number, begun?: KeyUse): KeyUse {
+  const obj: Filling<KeyUse> = (begun as Filling<KeyUse> | undefined) ?? {
     operations: 0,
     crossShardOperations: 0,
     pairs: [],
@@ -1305,8 +1305,8 @@ export interface NodeAddress {
 }
 
 /** Decodes `NodeAddress`. Missing fields are zero, empty or undefined. */
-export function readNodeAddress(pbf: PbfReader, end?: number): NodeAddress {
-  const obj: Filling<NodeAddress> = {
+export function readNodeAddress(pbf: PbfReader, end?: number, begun?: NodeAddress): NodeAddress {
+  const obj: Filling<NodeAddress> = (begun as Filling<NodeAddress> | undefined) ?? {
     host: "",
     peerPort: 0,
     clientPort: 0,
@@ -1409,23 +1409,23 @@ export function readNodeHeartbeat(pbf: PbfReader, end?: number): NodeHeartbeat {
     else if (field === 2) obj.incarnation = pbf.readVarint();
     else if (field === 3) obj.wallMs = pbf.readVarint();
     else if (field === 4) obj.memoryPressurePermille = pbf.readVarint();
-    else if (field === 5) obj.address = readNodeAddress(pbf, pbf.readVarint() + pbf.pos);
+    else if (field === 5) obj.address = readNodeAddress(pbf, pbf.readVarint() + pbf.pos, obj.address);
     else if (field === 6) obj.release = pbf.readString();
     else if (field === 7) obj.lags.push(readMemberLag(pbf, pbf.readVarint() + pbf.pos));
     else if (field === 8) obj.isShuttingDown = pbf.readBoolean();
     else if (field === 9) obj.maxMemoryBytes = pbf.readVarint();
     else if (field === 10) obj.isLogFull = pbf.readBoolean();
-    else if (field === 11) obj.usage = readNodeUsage(pbf, pbf.readVarint() + pbf.pos);
+    else if (field === 11) obj.usage = readNodeUsage(pbf, pbf.readVarint() + pbf.pos, obj.usage);
     else if (field === 12) obj.isBusy = pbf.readBoolean();
     else if (field === 14) obj.isDiskFull = pbf.readBoolean();
     else if (field === 13) pbf.readPackedVarint(obj.statelessShards);
     else if (field === 15) obj.isOnDisk = pbf.readBoolean();
-    else if (field === 16) obj.capacity = readNodeCapacity(pbf, pbf.readVarint() + pbf.pos);
+    else if (field === 16) obj.capacity = readNodeCapacity(pbf, pbf.readVarint() + pbf.pos, obj.capacity);
     else if (field === 20) pbf.readPackedVarint(obj.validUpdates);
     else if (field === 21) obj.isUpdateMissing = pbf.readBoolean();
     else if (field === 22) obj.sentinelPort = pbf.readVarint();
-    else if (field === 23) obj.vitals = readNodeVitals(pbf, pbf.readVarint() + pbf.pos);
-    else if (field === 24) obj.health = readNodeHealth(pbf, pbf.readVarint() + pbf.pos);
+    else if (field === 23) obj.vitals = readNodeVitals(pbf, pbf.readVarint() + pbf.pos, obj.vitals);
+    else if (field === 24) obj.health = readNodeHealth(pbf, pbf.readVarint() + pbf.pos, obj.health);
     else if (field === 25) obj.defersSyncs = pbf.readBoolean();
     else if (field === 26) obj.logSpaceBytes = pbf.readVarint();
     else if (field === 27) obj.isIndexing = pbf.readBoolean();
@@ -1483,8 +1483,8 @@ export interface NodeHealth {
 }
 
 /** Decodes `NodeHealth`. Missing fields are zero, empty or undefined. */
-export function readNodeHealth(pbf: PbfReader, end?: number): NodeHealth {
-  const obj: Filling<NodeHealth> = {
+export function readNodeHealth(pbf: PbfReader, end?: number, begun?: NodeHealth): NodeHealth {
+  const obj: Filling<NodeHealth> = (begun as Filling<NodeHealth> | undefined) ?? {
     problems: [],
     release: "",
     freeBytes: 0,
@@ -1588,8 +1588,8 @@ export interface NodeVitals {
 }
 
 /** Decodes `NodeVitals`. Missing fields are zero, empty or undefined. */
-export function readNodeVitals(pbf: PbfReader, end?: number): NodeVitals {
-  const obj: Filling<NodeVitals> = {
+export function readNodeVitals(pbf: PbfReader, end?: number, begun?: NodeVitals): NodeVitals {
+  const obj: Filling<NodeVitals> = (begun as Filling<NodeVitals> | undefined) ?? {
     sickness: 0,
     stalledMs: 0,
     stalledShards: [],
@@ -1640,8 +1640,8 @@ export interface NodeCapacity {
 }
 
 /** Decodes `NodeCapacity`. Missing fields are zero, empty or undefined. */
-export function readNodeCapacity(pbf: PbfReader, end?: number): NodeCapacity {
-  const obj: Filling<NodeCapacity> = {
+export function readNodeCapacity(pbf: PbfReader, end?: number, begun?: NodeCapacity): NodeCapacity {
+  const obj: Filling<NodeCapacity> = (begun as Filling<NodeCapacity> | undefined) ?? {
     bytes: 0,
     heldBytes: 0,
     leftMs: 0,
@@ -1684,8 +1684,8 @@ export interface NodeUsage {
 }
 
 /** Decodes `NodeUsage`. Missing fields are zero, empty or undefined. */
-export function readNodeUsage(pbf: PbfReader, end?: number): NodeUsage {
-  const obj: Filling<NodeUsage> = {
+export function readNodeUsage(pbf: PbfReader, end?: number, begun?: NodeUsage): NodeUsage {
+  const obj: Filling<NodeUsage> = (begun as Filling<NodeUsage> | undefined) ?? {
     commandsPerSecond: 0,
     inputBytesPerSecond: 0,
     outputBytesPerSecond: 0,
@@ -1881,7 +1881,7 @@ export function readMember(pbf: PbfReader, end?: number): Member {
   while ((field = pbf.nextField(end))) {
     if (field === 1) obj.nodeId = pbf.readVarint();
     else if (field === 2) obj.incarnation = pbf.readVarint();
-    else if (field === 3) obj.address = readNodeAddress(pbf, pbf.readVarint() + pbf.pos);
+    else if (field === 3) obj.address = readNodeAddress(pbf, pbf.readVarint() + pbf.pos, obj.address);
     else if (field === 4) obj.zone = pbf.readString();
     else if (field === 5) obj.hostLabel = pbf.readString();
     else if (field === 6) obj.isReplica = pbf.readBoolean();
@@ -1929,7 +1929,7 @@ export function readJoinRequest(pbf: PbfReader, end?: number): JoinRequest {
   while ((field = pbf.nextField(end))) {
     if (field === 1) obj.nodeId = pbf.readVarint();
     else if (field === 2) obj.incarnation = pbf.readVarint();
-    else if (field === 3) obj.address = readNodeAddress(pbf, pbf.readVarint() + pbf.pos);
+    else if (field === 3) obj.address = readNodeAddress(pbf, pbf.readVarint() + pbf.pos, obj.address);
     else if (field === 4) obj.zone = pbf.readString();
     else if (field === 5) obj.hostLabel = pbf.readString();
     else if (field === 6) obj.release = pbf.readString();
@@ -1982,7 +1982,7 @@ export function readJoinReply(pbf: PbfReader, end?: number): JoinReply {
     if (field === 1) obj.outcome = pbf.readVarint();
     else if (field === 2) obj.clusterId = pbf.readString();
     else if (field === 3) obj.nodeId = pbf.readVarint();
-    else if (field === 4) obj.redirect = readNodeAddress(pbf, pbf.readVarint() + pbf.pos);
+    else if (field === 4) obj.redirect = readNodeAddress(pbf, pbf.readVarint() + pbf.pos, obj.redirect);
     else if (field === 5) obj.members.push(readMember(pbf, pbf.readVarint() + pbf.pos));
     else if (field === 6) obj.detail = pbf.readString();
     else if (field === 7) pbf.readPackedVarint(obj.hashSeed);
@@ -2024,7 +2024,7 @@ export function readBootstrapRequest(pbf: PbfReader, end?: number): BootstrapReq
     if (field === 1) obj.bootstrapId = pbf.readString();
     else if (field === 2) obj.candidate = pbf.readVarint();
     else if (field === 3) obj.expect = pbf.readVarint();
-    else if (field === 4) obj.address = readNodeAddress(pbf, pbf.readVarint() + pbf.pos);
+    else if (field === 4) obj.address = readNodeAddress(pbf, pbf.readVarint() + pbf.pos, obj.address);
   }
   return obj;
 }
@@ -2063,7 +2063,7 @@ export function readBootstrapReply(pbf: PbfReader, end?: number): BootstrapReply
     else if (field === 2) obj.bootstrapId = pbf.readString();
     else if (field === 3) obj.candidate = pbf.readVarint();
     else if (field === 4) obj.clusterId = pbf.readString();
-    else if (field === 5) obj.address = readNodeAddress(pbf, pbf.readVarint() + pbf.pos);
+    else if (field === 5) obj.address = readNodeAddress(pbf, pbf.readVarint() + pbf.pos, obj.address);
     else if (field === 6) obj.detail = pbf.readString();
   }
   return obj;
@@ -2094,7 +2094,7 @@ export function readStatusRequest(pbf: PbfReader, end?: number): StatusRequest {
   let field: number;
   while ((field = pbf.nextField(end))) {
     if (field === 1) obj.withShards = pbf.readBoolean();
-    else if (field === 2) obj.address = readNodeAddress(pbf, pbf.readVarint() + pbf.pos);
+    else if (field === 2) obj.address = readNodeAddress(pbf, pbf.readVarint() + pbf.pos, obj.address);
   }
   return obj;
 }
@@ -2139,7 +2139,7 @@ export function readStatusReply(pbf: PbfReader, end?: number): StatusReply {
     else if (field === 2) obj.nodeId = pbf.readVarint();
     else if (field === 3) obj.incarnation = pbf.readVarint();
     else if (field === 4) obj.release = pbf.readString();
-    else if (field === 5) obj.address = readNodeAddress(pbf, pbf.readVarint() + pbf.pos);
+    else if (field === 5) obj.address = readNodeAddress(pbf, pbf.readVarint() + pbf.pos, obj.address);
     else if (field === 6) obj.ready = pbf.readBoolean();
     else if (field === 7) obj.members.push(readMember(pbf, pbf.readVarint() + pbf.pos));
     else if (field === 8) obj.shards.push(readShardStatus(pbf, pbf.readVarint() + pbf.pos));
@@ -2326,8 +2326,8 @@ export function readFeedRequest(pbf: PbfReader, end?: number): FeedRequest {
     else if (field === 11) obj.cursor = pbf.readVarint();
     else if (field === 12) obj.prefix = pbf.readBytes();
     else if (field === 13) obj.bytesMax = pbf.readVarint();
-    else if (field === 14) obj.part = readFeedPart(pbf, pbf.readVarint() + pbf.pos);
-    else if (field === 15) obj.hold = readFeedHold(pbf, pbf.readVarint() + pbf.pos);
+    else if (field === 14) obj.part = readFeedPart(pbf, pbf.readVarint() + pbf.pos, obj.part);
+    else if (field === 15) obj.hold = readFeedHold(pbf, pbf.readVarint() + pbf.pos, obj.hold);
   }
   return obj;
 }
@@ -2357,8 +2357,8 @@ export interface FeedHold {
 }
 
 /** Decodes `FeedHold`. Missing fields are zero, empty or undefined. */
-export function readFeedHold(pbf: PbfReader, end?: number): FeedHold {
-  const obj: Filling<FeedHold> = {
+export function readFeedHold(pbf: PbfReader, end?: number, begun?: FeedHold): FeedHold {
+  const obj: Filling<FeedHold> = (begun as Filling<FeedHold> | undefined) ?? {
     timeMs: 0,
   };
   let field: number;
@@ -2381,8 +2381,8 @@ export interface FeedPart {
 }
 
 /** Decodes `FeedPart`. Missing fields are zero, empty or undefined. */
-export function readFeedPart(pbf: PbfReader, end?: number): FeedPart {
-  const obj: Filling<FeedPart> = {
+export function readFeedPart(pbf: PbfReader, end?: number, begun?: FeedPart): FeedPart {
+  const obj: Filling<FeedPart> = (begun as Filling<FeedPart> | undefined) ?? {
     transfer: 0,
     part: 0,
     index: 0,
@@ -2525,7 +2525,7 @@ export function readRepairRequest(pbf: PbfReader, end?: number): RepairRequest {
     else if (field === 8) obj.count = pbf.readVarint();
     else if (field === 9) obj.requesterVersion = pbf.readVarint();
     else if (field === 10) obj.flushVersion = pbf.readVarint();
-    else if (field === 11) obj.page = readRepairPage(pbf, pbf.readVarint() + pbf.pos);
+    else if (field === 11) obj.page = readRepairPage(pbf, pbf.readVarint() + pbf.pos, obj.page);
   }
   return obj;
 }
@@ -2557,8 +2557,8 @@ export interface RepairPage {
 }
 
 /** Decodes `RepairPage`. Missing fields are zero, empty or undefined. */
-export function readRepairPage(pbf: PbfReader, end?: number): RepairPage {
-  const obj: Filling<RepairPage> = {
+export function readRepairPage(pbf: PbfReader, end?: number, begun?: RepairPage): RepairPage {
+  const obj: Filling<RepairPage> = (begun as Filling<RepairPage> | undefined) ?? {
     tree: 0,
     treeCount: 0,
     index: 0,

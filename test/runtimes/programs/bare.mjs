@@ -3,7 +3,7 @@ const [latin1Slice, toString] = ["latin1Slice", "toString"].map((name) =>
   Object.getOwnPropertyDescriptor(Buffer.prototype, name),
 );
 delete Buffer.prototype.latin1Slice;
-// In Node.js 20, the public method itself needs the private one.
+// The public method may itself need the private one.
 Buffer.prototype.toString = function (...args) {
   return toString.value.apply(Object.defineProperties(this.subarray(), { latin1Slice }), args);
 };

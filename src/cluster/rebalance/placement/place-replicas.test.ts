@@ -31,9 +31,9 @@ function movedBetween(before: ShardPlan, after: ShardPlan): number {
   }, 0);
 }
 
-test("replica counts stay balanced as nodes and shards are added and removed", () => {
+test("replica counts stay balanced as nodes and shards are added and removed", async () => {
   const steps = fc.array(fc.record({ shards: fc.integer({ min: 2, max: 24 }), nodes: fc.nat(8) }));
-  fc.assert(
+  await fc.assert(
     fc.property(steps, fc.constantFrom(1, 3, 5), (all, copies) => {
       let plan: ShardPlan = { ...SINGLE_SHARD_PLAN, copies };
       for (const { shards, nodes } of all) {
@@ -102,7 +102,7 @@ test("moves the replicas off drained and lost nodes", () => {
   expect(nodesOf(all)).toEqual([range(3), range(3)]);
 });
 
-test("places replicas on different hosts, and in different zones if there are enough", () => {
+test("places replicas on different hosts, and in different zones if there are enough", async () => {
   const site = fc.record({ zone: fc.constantFrom("a", "b", "c"), host: fc.nat(5) });
   const cluster = fc.array(site, { minLength: 1, maxLength: 10 });
   // In this example, the second shard must keep the order of its nodes when it is placed again.
@@ -113,7 +113,7 @@ test("places replicas on different hosts, and in different zones if there are en
     { zone: "c", host: 0 },
     { zone: "a", host: 0 },
   ];
-  fc.assert(
+  await fc.assert(
     fc.property(cluster, fc.integer({ min: 2, max: 9 }), fc.nat(3), (all, shards, wanted) => {
       // Each host is in only one zone.
       const siteOf = (id: number): FailureDomain => {
