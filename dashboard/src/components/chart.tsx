@@ -129,9 +129,9 @@ function optionsOf(
           at.at(-1)!,
         ],
       },
+      // oxlint-disable-next-line typescript/no-unsafe-enum-assignment -- `Distr` is only a type.
       y: isLogarithmic
         ? {
-            // oxlint-disable-next-line typescript/no-unsafe-enum-assignment -- It is only a type.
             distr: 3,
             range: (_plot, from, to) => uPlot.rangeLog(from ?? 100, (to ?? 900) * 1.1, 10, true),
           }
