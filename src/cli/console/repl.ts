@@ -28,6 +28,9 @@ export async function runRepl(session: CliSession, isRaw: boolean = false): Prom
   });
   let isRunning = false;
   let isCanceled = false;
+  // The input can end while lines are still waiting to run.
+  let hasEnded = false;
+  lines.on("close", () => (hasEnded = true));
   lines.on("SIGINT", () => {
     process.stdout.write("\n");
     // Ctrl-C cancels a running command by closing its connection. Otherwise it discards the typed
@@ -48,7 +51,7 @@ export async function runRepl(session: CliSession, isRaw: boolean = false): Prom
     if (line.trim() !== "") history.add(line);
     if (!shouldContinue) break;
     lines.setPrompt(session.prompt);
-    lines.prompt();
+    if (!hasEnded) lines.prompt();
   }
   lines.close();
   process.stdin.destroy();
