@@ -1,11 +1,16 @@
 // Runs @upstash/redis, @upstash/ratelimit and @vercel/kv unchanged against /upstash.
+import { createRequire } from "node:module";
 import { type Analytics, IpDenyList, MultiRegionRatelimit, Ratelimit } from "@upstash/ratelimit";
 import { Redis, type RedisConfigNodejs } from "@upstash/redis";
-import { createClient } from "@vercel/kv";
 import { afterAll, beforeAll, describe, expect, onTestFinished, test, vi } from "vitest";
 import { KvorumServer } from "../support/kvorum-server.ts";
 import { Lab } from "../support/lab.ts";
 import { repeats } from "../support/scale.ts";
+
+// Vitest inspects the default export of an import, which throws without Vercel's variables.
+const { createClient } = createRequire(import.meta.url)(
+  "@vercel/kv",
+) as typeof import("@vercel/kv");
 
 const HTTP_PORT_DISTANCE = 2_000;
 const SOON = { timeout: 10_000 };
