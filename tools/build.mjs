@@ -199,11 +199,13 @@ function inlineDevDependencies({ dependencies, devDependencies }, outputs) {
   return importers;
 }
 
+const NODE_UTIL = 'const nodeUtil = require("node:util");';
+
 /** Replaces `import.meta.url` in a CommonJS file, so that it finds the script thread. */
 function moduleUrlFor(file) {
   const path = JSON.stringify(relative(dirname(file), join(dist, "embedded")).replaceAll(sep, "/"));
   return (
-    '"use strict"; const moduleUrl = require("node:url").pathToFileURL(' +
+    'const moduleUrl = require("node:url").pathToFileURL(' +
     `require("node:path").join(__dirname, ${path}, "index.js")).href;`
   );
 }
@@ -233,8 +235,9 @@ function bundleCommonJs(manifest) {
     const converted = transformSync(text, {
       format: "cjs",
       platform: "node",
-      banner: text.includes("import.meta.url") ? moduleUrlFor(path) : '"use strict";',
-      define: { "import.meta.url": "moduleUrl" },
+      banner: `"use strict"; ${NODE_UTIL}${text.includes("import.meta.url") ? moduleUrlFor(path) : ""}`,
+      // jsdom lacks the global `TextDecoder`, which pbf uses.
+      define: { "import.meta.url": "moduleUrl", TextDecoder: "nodeUtil.TextDecoder" },
       // Jest does not support `import()`. The `require` that replaces it is just as lazy.
       supported: { "dynamic-import": false },
       // This is a second copy of the library, so keep it small. Names stay, for stack traces.

@@ -75,7 +75,7 @@ describe.each([
     const other = new Keyv({ store: new KvorumStore(db, plain), ...plain });
     await db.set("foreign", "x");
     const writes = Array.from({ length: 1500 }, (_, at) =>
-      pages.set(`/${at}`, at, at % 2 ? 60_000 : 0),
+      pages.set(`/${at}`, at, at % 2 ? 60_000 : undefined),
     );
     await Promise.all(writes);
     await other.set("b", 1);

@@ -114,6 +114,8 @@ function build(commit: string, directory: string): void {
     format: "esm",
     platform: "node",
     packages: "external",
+    // Releases up to 0.6.0 depend on the loader of this version.
+    alias: { "wasmoon-lua5.1": "wasmoon-lua5.1-old" },
     logLevel: "warning",
   });
 }
