@@ -85,7 +85,7 @@ const OTHERS = [
 ];
 
 /** Returns `count` scripts. The seed is fixed, so they are the same in every run. */
-export function randomScripts(count: number): string[] {
+export function randomScripts(count: number): Promise<string[]> {
   const texts = TEXTS.map((text) => `'${text}'`);
   const value = oneof(
     constantFrom(...NUMBERS),

@@ -77,7 +77,7 @@ describe.skipIf(!isInstalled("redis-server"))("the script engine matches Redis",
   });
 
   test("for library calls with random arguments", async () => {
-    const [ours, theirs] = await runBoth(randomScripts(1000), 2);
+    const [ours, theirs] = await runBoth(await randomScripts(1000), 2);
     expect(ours).toEqual(theirs);
   });
 
