@@ -42,7 +42,10 @@ class Pair {
   readonly disk = new ColdKeyspace(SEEDS);
   readonly testers = [new CommandTester(this.disk), new CommandTester(new ShardKeyspace(SEEDS))];
 
-  constructor(readonly random: SimRandom) {
+  readonly random: SimRandom;
+
+  constructor(random: SimRandom) {
+    this.random = random;
     this.disk.offloadsAutomatically = false;
     const { reader } = this.disk.store.residency!;
     reader.cache = Object.create(reader.cache, { isFull: { get: () => random.chance(0.3) } });
