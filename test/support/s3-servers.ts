@@ -60,8 +60,15 @@ export async function startS3Server(
   const bucket = openBucket(`s3://${BUCKET}`, s3Environment(endpoint), () => {});
   const isReady = async (): Promise<boolean> => {
     await bucket.requests.send({ method: "PUT", name: null, accepted: [409] });
-    // SeaweedFS accepts small objects before it can store large ones.
-    await bucket.put("ready", Buffer.alloc(1024 * 1024));
+    // SeaweedFS accepts whole objects long before it can store the parts of an upload.
+    const [name, body] = ["ready", Buffer.alloc(1024 * 1024)];
+    await bucket.put(name, body);
+    await bucket.requests.send({ method: "POST", name, query: { uploads: "" }, body: Buffer.of() });
+    for (const upload of await bucket.openUploads()) {
+      const query = { partNumber: "1", uploadId: upload.id };
+      await bucket.requests.send({ method: "PUT", name, query, body });
+      await bucket.abort(upload);
+    }
     return true;
   };
   await until(`${kind} starts`, [], isReady, { everyMs: 200 });
