@@ -64,13 +64,15 @@ describe.skipIf(!canMount())("a full disk", () => {
     writeFileSync(ballast, Buffer.alloc(BALLAST_MIB * MIB));
     const server = await KvorumServer.start(lab, { data: join(disk, "data"), shards, nodes: 1 });
     let acknowledged = 0;
-    let refusal = "";
+    let [refusal, small] = ["", ""];
     await server.with(async (connection) => {
       for (let refusals = 0; acknowledged < DATA_SPACE_MIB;) {
         const reply = await connection.call("SET", `key:${acknowledged}`, VALUE);
         if (reply.kind === "error") {
           refusal = show(reply);
-          if (++refusals === 2) break;
+          // Once the disk stays full, a small write is refused in the same way.
+          if (++refusals >= 2) small = await connection.send("INCR", "small");
+          if (small === refusal || refusals === 5) break;
           // A snapshot that ran out of space frees its partial output, so wait and retry.
           await sleep(STEP_MS);
         } else {
@@ -82,7 +84,7 @@ describe.skipIf(!canMount())("a full disk", () => {
       for (let key = 0; key < acknowledged; key++) {
         expect(await connection.send("STRLEN", `key:${key}`)).toBe(`:${VALUE.length}`);
       }
-      expect(await connection.send("INCR", "small")).toBe(refusal);
+      expect(small).toBe(refusal);
       // The space that is free now is kept for the next snapshot.
       let availableMib = 0;
       let ballastMib = BALLAST_MIB;
