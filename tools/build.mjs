@@ -199,7 +199,7 @@ function inlineDevDependencies({ dependencies, devDependencies }, outputs) {
   return importers;
 }
 
-const NODE_UTIL = 'const nodeUtil = require("node:util");';
+const PROLOGUE = '"use strict"; const nodeUtil = require("node:util");';
 
 /** Replaces `import.meta.url` in a CommonJS file, so that it finds the script thread. */
 function moduleUrlFor(file) {
@@ -235,7 +235,7 @@ function bundleCommonJs(manifest) {
     const converted = transformSync(text, {
       format: "cjs",
       platform: "node",
-      banner: `"use strict"; ${NODE_UTIL}${text.includes("import.meta.url") ? moduleUrlFor(path) : ""}`,
+      banner: PROLOGUE + (text.includes("import.meta.url") ? moduleUrlFor(path) : ""),
       // jsdom lacks the global `TextDecoder`, which pbf uses.
       define: { "import.meta.url": "moduleUrl", TextDecoder: "nodeUtil.TextDecoder" },
       // Jest does not support `import()`. The `require` that replaces it is just as lazy.
