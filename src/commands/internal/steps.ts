@@ -170,7 +170,7 @@ function runStep(
   context.database = operationDatabase(args.bytes, args.offset(index));
   if (scripts) scripts.step(command, into, reply);
   else if (stepFilter) stepFilter.run(command, context, into, reply, args.offset(index));
-  else if (context.index !== 0 || !context.keyspace.pages || !command.flags.includes("readonly"))
+  else if (context.index !== 0 || !command.flags.includes("readonly") || !context.keyspace.pages)
     applyObserved(command, context, into, reply);
   else applyRead(command, context, into, reply);
   context.database = database;
