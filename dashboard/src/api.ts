@@ -1,5 +1,5 @@
-// The dashboard's client for the node's HTTP API, and the identity of the current user.
-import { type Signal, signal } from "@preact/signals";
+// The dashboard's client for the node's HTTP API.
+import { discardEndedSession, type Identity, identity } from "./session.ts";
 
 /** Text, or base64 for bytes that are not valid UTF-8. */
 export type Bytes = string | { readonly base64: string };
@@ -7,21 +7,11 @@ export type Bytes = string | { readonly base64: string };
 /** A list of commands, each with its arguments. */
 export type Commands = readonly (readonly (Bytes | number)[])[];
 
-/** The current user and login state, as returned by GET /v1/login. */
-export interface Identity {
-  readonly user: string | null;
-  readonly mustLogIn: boolean;
-  readonly canLogOut: boolean;
-}
-
 /** The reply of a command, with its RESP3 type. */
 export interface Reply {
   readonly type: string;
   readonly value: unknown;
 }
-
-/** The current identity, or null until the node has reported it. */
-export const identity: Signal<Identity | null> = signal<Identity | null>(null);
 
 /** A failed request. The message is suitable for display. */
 export class ApiError extends Error {
@@ -55,9 +45,7 @@ async function send(method: string, path: string, body?: string): Promise<Respon
   if (response.ok) return response;
   const problem = (await response.json().catch(() => ({}))) as Record<string, unknown>;
   const { code = "ERR", detail = response.statusText } = problem;
-  if (response.status === 401 && path !== "/v1/login") {
-    identity.value = { user: null, mustLogIn: true, canLogOut: false };
-  }
+  if (response.status === 401 && path !== "/v1/login") discardEndedSession();
   throw new ApiError(String(code), String(detail), problem);
 }
 
@@ -67,27 +55,6 @@ async function send(method: string, path: string, body?: string): Promise<Respon
  */
 export async function command(db: number, ...args: readonly (Bytes | number)[]): Promise<Reply> {
   return requestJson<Reply>("POST", `/v1/command?db=${db}`, { command: args });
-}
-
-/**
- * Runs commands in a transaction if a key still has the given version. A version of null requires
- * that the key does not exist. Resolves with whether the key exists afterward.
- * @throws ApiError
- */
-export async function updateKey(
-  db: number,
-  key: Bytes,
-  version: string | null,
-  commands: Commands,
-): Promise<boolean> {
-  // If the server rejects the first half of a rename, the second must not remove the element.
-  const atomic = commands.length > 1;
-  const body = { if: [{ key, version }], atomic, commands: [...commands, ["EXISTS", key]] };
-  const path = `/v1/transaction?db=${db}`;
-  const { results } = await requestJson<{ results: readonly Reply[] }>("POST", path, body);
-  const failed = results.find(({ type }) => type === "error")?.value as Record<string, string>;
-  if (failed !== undefined) throw new ApiError(failed["code"]!, failed["detail"]!);
-  return results.at(-1)!.value === 1;
 }
 
 /** Loads the current user into {@link identity}. */

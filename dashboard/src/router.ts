@@ -8,7 +8,7 @@ addEventListener("hashchange", () => {
 
 /** The current page and its parameters. The default page is `overview`. */
 export const route = computed(() => {
-  const [page = "", query = ""] = hash.value.replace(/^#\/?/, "").split("?");
+  const [, page, query] = /^#?\/?([^?]*)\??(.*)/s.exec(hash.value)!;
   return { page: page || "overview", parameters: new URLSearchParams(query) };
 });
 

@@ -3,7 +3,7 @@
 import { effect, signal } from "@preact/signals";
 import { useEffect } from "preact/hooks";
 import { dashboardUrlOf } from "./dashboard-url.ts";
-import { requestJson, loadIdentity, identity, messageOf } from "./api.ts";
+import { loadIdentity, messageOf } from "./api.ts";
 import { formatTime } from "./format.ts";
 import {
   subscribeToState,
@@ -13,18 +13,20 @@ import {
   state,
   unsubscribeFromState,
 } from "./live.ts";
-import { Login } from "./login.tsx";
+import { Login, Logout } from "./login.tsx";
 import { pages } from "./pages.ts";
 import { AlertList } from "./components/alert-list.tsx";
 import { Icon } from "./components/icon.tsx";
 import { Loading } from "./components/states.tsx";
 import { Toasts } from "./components/toast.tsx";
 import { linkTo, route } from "./router.ts";
+import { identity } from "./session.ts";
 import { Shortcuts, showShortcuts } from "./shortcuts.tsx";
 import { switchTheme, theme } from "./theme.ts";
 
 const RETRY_MS = 1500;
 const failure = signal<string | null>(null);
+const isLoggingOut = signal(false);
 
 async function start(): Promise<void> {
   try {
@@ -36,22 +38,12 @@ async function start(): Promise<void> {
   }
 }
 
-// Stream the node's state while the user is logged in.
+// Stream the node's state while the user is logged in. The node ends the stream on logout, which
+// would look like a lost connection.
 effect(() => {
-  if (identity.value?.mustLogIn === false) subscribeToState();
+  if (identity.value?.mustLogIn === false && !isLoggingOut.value) subscribeToState();
   else unsubscribeFromState();
 });
-
-async function logOut(): Promise<void> {
-  // Disconnect first. The node ends the stream on logout, which would look like a lost connection.
-  unsubscribeFromState();
-  try {
-    await requestJson("DELETE", "/v1/login");
-    await loadIdentity();
-  } finally {
-    if (identity.value?.mustLogIn === false) subscribeToState();
-  }
-}
 
 /** The root component. It shows the login page or the current page. */
 export function Shell() {
@@ -65,6 +57,7 @@ export function Shell() {
     return <Loading text={failure.value ?? "Connecting…"} isFailed={failure.value !== null} />;
   }
   if (identity.value.mustLogIn) return <Login />;
+  if (isLoggingOut.value) return <Logout />;
   const View = open.view;
   return (
     <div class="shell">
@@ -140,7 +133,7 @@ function TopBar({ title }: { title: string }) {
         <button
           class="quiet"
           type="button"
-          onClick={() => void logOut()}
+          onClick={() => (isLoggingOut.value = true)}
           title={`Logged in as ${user}`}
         >
           Log out

@@ -1,7 +1,9 @@
 // Modal dialogs based on the native `dialog` element, which handles focus and the Escape key.
 import type { ComponentChildren } from "preact";
-import { useEffect, useRef, useState } from "preact/hooks";
+import { useLayoutEffect, useRef } from "preact/hooks";
+import { type Change, ignoreRepeatedClick, useAction } from "./action.ts";
 import { Icon } from "./icon.tsx";
+import { Failure } from "./states.tsx";
 
 /** A modal dialog that is open as long as it is rendered. */
 export function Dialog({
@@ -14,7 +16,10 @@ export function Dialog({
   onClose: () => void;
 }) {
   const element = useRef<HTMLDialogElement>(null);
-  useEffect(() => element.current?.showModal(), []);
+  useLayoutEffect(() => {
+    ignoreRepeatedClick();
+    element.current?.showModal();
+  }, []);
   return (
     <dialog ref={element} onClose={onClose} aria-label={title}>
       <header>
@@ -28,7 +33,7 @@ export function Dialog({
   );
 }
 
-/** A dialog that confirms an action. It closes if `run` resolves with true, which means success. */
+/** A dialog that confirms an action. It closes after the change, or shows its error. */
 export function Confirm({
   title,
   confirmLabel,
@@ -41,22 +46,20 @@ export function Confirm({
   /** The label of the confirm button, which names the action. */
   confirmLabel: string;
   children: ComponentChildren;
-  run: () => Promise<boolean>;
+  run: Change;
   onClose: () => void;
   isAllowed?: boolean;
 }) {
-  const [isBusy, setBusy] = useState(false);
+  const { isBusy, failure, ...action } = useAction("inline");
   const submit = async (event: Event): Promise<void> => {
     event.preventDefault();
-    setBusy(true);
-    const succeeded = await run();
-    setBusy(false);
-    if (succeeded) onClose();
+    if (isAllowed && (await action.run(run))) onClose();
   };
   return (
     <Dialog title={title} onClose={onClose}>
       <form onSubmit={(event) => void submit(event)}>
         {children}
+        <Failure text={failure} />
         <footer>
           <button type="button" onClick={onClose}>
             Cancel

@@ -1,6 +1,7 @@
 // The detail view of one key: its type, size and TTL, and an editor for its value.
 import { useState } from "preact/hooks";
-import { requestJson, updateKey, type Bytes, type Commands } from "../api.ts";
+import { requestJson, type Bytes, type Commands } from "../api.ts";
+import { updateKey } from "../update-key.ts";
 import { encodeKey } from "../bytes.ts";
 import { pluralize, formatSize, formatDuration } from "../format.ts";
 import { keyTypes, typeLabel } from "../key-types.ts";

@@ -1,6 +1,7 @@
 // The dialog that creates a key of any type with its first element.
 import { useState } from "preact/hooks";
-import { ApiError, updateKey, type Bytes } from "../api.ts";
+import { ApiError, type Bytes } from "../api.ts";
+import { updateKey } from "../update-key.ts";
 import { JSON_TYPE, keyTypes, typeLabel } from "../key-types.ts";
 import { Confirm } from "./dialog.tsx";
 import { runWithToast } from "./toast.tsx";

@@ -1,6 +1,6 @@
 // The placeholder for pages that need the cluster's state while it is loading or the user may not
 // see it.
-import { identity } from "../api.ts";
+import { identity } from "../session.ts";
 import { connectionStatus } from "../live.ts";
 import { linkTo } from "../router.ts";
 import { Empty, Loading } from "./states.tsx";

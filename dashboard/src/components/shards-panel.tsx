@@ -8,7 +8,6 @@ import { Confirm } from "./dialog.tsx";
 import { type DryRunResult, DryRunPreview } from "./dry-run-preview.tsx";
 import { type Loaded, LoadedView, useLoaded } from "./states.tsx";
 import { Table } from "./table.tsx";
-import { runWithToast } from "./toast.tsx";
 import { changePhrases } from "../../../src/server/report/pending-splits.ts";
 import type { ShardingReport, PlannedShardReport } from "../../../src/server/report/types.ts";
 
@@ -110,8 +109,10 @@ function SplitDialog({
   const [parts, setParts] = useState(2);
   const path = `/v1/cluster/shards/split?shard=${id}&parts=${parts}`;
   const plan = useLoaded(() => requestJson<DryRunResult>("POST", `${path}&dryRun=true`), [path]);
-  const run = (): Promise<boolean> =>
-    runWithToast(`Started splitting shard ${id}`, () => requestJson<DryRunResult>("POST", path));
+  const run = async (): Promise<string> => {
+    await requestJson("POST", path);
+    return `Started splitting shard ${id}`;
+  };
   return (
     <Confirm
       title="Split a shard?"
@@ -152,10 +153,10 @@ function ReshardDialog({ present, onClose }: { present: number; onClose: () => v
   const [wanted, setWanted] = useState(present === 1 ? 3 : present);
   const path = `/v1/cluster/shards/spread?count=${wanted}`;
   const plan = useLoaded(() => requestJson<DryRunResult>("POST", `${path}&dryRun=true`), [wanted]);
-  const run = (): Promise<boolean> =>
-    runWithToast(`Started resharding to ${pluralize(wanted, "shard")}`, () =>
-      requestJson<DryRunResult>("POST", path),
-    );
+  const run = async (): Promise<string> => {
+    await requestJson("POST", path);
+    return `Started resharding to ${pluralize(wanted, "shard")}`;
+  };
   return (
     <Confirm
       title="Reshard the cluster?"

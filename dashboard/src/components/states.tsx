@@ -1,6 +1,6 @@
 // A hook that loads data, and components for the loading, error and empty states.
 import type { ComponentChildren } from "preact";
-import { useCallback, useEffect, useState } from "preact/hooks";
+import { useCallback, useEffect, useMemo, useRef, useState } from "preact/hooks";
 import { messageOf } from "../api.ts";
 
 /** The result of {@link useLoaded}: the latest data, the latest error, and a function to reload. */
@@ -10,13 +10,19 @@ export interface Loaded<T> {
   readonly reload: () => void;
 }
 
-/** Loads data on mount, when `inputs` change, and every `everyMs` if that is given. */
+const NOTHING = { data: null, failure: null, inputs: null };
+
+/**
+ * Loads data on mount, when `inputs` change, and every `everyMs` if that is given. It never returns
+ * the data of other inputs.
+ */
 export function useLoaded<T>(
   load: () => Promise<T>,
   inputs: readonly unknown[] = [],
   everyMs = 0,
 ): Loaded<T> {
-  const [result, setResult] = useState<Omit<Loaded<T>, "reload">>({ data: null, failure: null });
+  const [result, setResult] = useState<Omit<Loaded<T>, "reload"> & { inputs: unknown }>(NOTHING);
+  const current = useMemo(() => inputs, inputs);
   const [round, setRound] = useState(0);
   const reload = useCallback(() => setRound((last) => last + 1), []);
   useEffect(() => {
@@ -29,16 +35,22 @@ export function useLoaded<T>(
       if (everyMs > 0) timer = setTimeout(reload, everyMs);
     };
     load().then(
-      (data) => show({ data, failure: null }),
+      (data) => show({ data, failure: null, inputs: current }),
       // Keep showing the previous data after an error.
-      (error: unknown) => show(({ data }) => ({ data, failure: messageOf(error) })),
+      (error: unknown) =>
+        show((last) => ({
+          data: last.inputs === current ? last.data : null,
+          failure: messageOf(error),
+          inputs: current,
+        })),
     );
     return () => {
       isWanted = false;
       clearTimeout(timer);
     };
-  }, [...inputs, round]);
-  return { ...result, reload };
+  }, [current, round]);
+  const { data, failure } = result.inputs === current ? result : NOTHING;
+  return { data, failure, reload };
 }
 
 /** Renders the data if it is available, and the error or loading message otherwise. */
@@ -63,6 +75,18 @@ export function LoadedView<T>({
       {data !== null && children(data)}
       {data === null && failure === null && <Loading text="Loading…" />}
     </>
+  );
+}
+
+/** The error of an action. It scrolls into view, because a dialog can be higher than a phone. */
+export function Failure({ text }: { text: string | null }) {
+  const element = useRef<HTMLParagraphElement>(null);
+  useEffect(() => void element.current?.scrollIntoView({ block: "nearest" }), [text]);
+  if (text === null) return null;
+  return (
+    <p ref={element} class="failure" role="alert">
+      {text}
+    </p>
   );
 }
 

@@ -14,7 +14,8 @@ const FAILURE_MS = 10_000;
 const toasts = signal<readonly Toast[]>([]);
 let lastId = 0;
 
-function show(text: string, isFailure: boolean): void {
+/** Shows a message for a few seconds. */
+export function showToast(text: string, isFailure: boolean): void {
   const id = ++lastId;
   toasts.value = [...toasts.value.slice(-2), { id, text, isFailure }];
   setTimeout(() => drop(id), isFailure ? FAILURE_MS : DONE_MS);
@@ -28,10 +29,10 @@ function drop(id: number): void {
 export async function runWithToast(done: string, run: () => Promise<unknown>): Promise<boolean> {
   try {
     await run();
-    show(done, false);
+    showToast(done, false);
     return true;
   } catch (error) {
-    show(messageOf(error), true);
+    showToast(messageOf(error), true);
     return false;
   }
 }

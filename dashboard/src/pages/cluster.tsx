@@ -19,7 +19,6 @@ import { NoState } from "../components/no-state.tsx";
 import { Placement } from "../components/placement.tsx";
 import { useLoaded } from "../components/states.tsx";
 import { TransfersPanel } from "../components/transfers-panel.tsx";
-import { runWithToast } from "../components/toast.tsx";
 
 const POLL_MS = 1000;
 
@@ -146,8 +145,10 @@ function AdminActionDialog({ chosen, onClose }: { chosen: AdminAction; onClose: 
   const { title, button, done, method, path } = chosen;
   const dryRun = `${path}${path.includes("?") ? "&" : "?"}dryRun=true`;
   const plan = useLoaded(() => requestJson<DryRunResult>(method, dryRun));
-  const run = (): Promise<boolean> =>
-    runWithToast(done, () => requestJson<DryRunResult>(method, path));
+  const run = async (): Promise<string> => {
+    await requestJson(method, path);
+    return done;
+  };
   return (
     <Confirm
       title={title}
