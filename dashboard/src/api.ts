@@ -29,14 +29,18 @@ export class ApiError extends Error {
  * Sends a request with an optional JSON body, and resolves with the parsed response.
  * @throws ApiError
  */
-export async function requestJson<T>(method: string, path: string, body?: unknown): Promise<T> {
-  const response = await send(method, path, body === undefined ? undefined : JSON.stringify(body));
+export async function requestJson<T>(
+  method: string,
+  path: string,
+  body?: unknown,
+  signal: AbortSignal | null = null,
+): Promise<T> {
+  const response = await send(path, { method, signal, body: JSON.stringify(body) });
   const text = await response.text();
   return (text === "" ? undefined : JSON.parse(text)) as T;
 }
 
-async function send(method: string, path: string, body?: string): Promise<Response> {
-  const request = { method, ...(body === undefined ? {} : { body }) };
+async function send(path: string, request: RequestInit): Promise<Response> {
   // The node does not count the dashboard's requests as client traffic.
   const headers = { accept: "application/json", "kvorum-client": "dashboard" };
   const response = await fetch(path, { ...request, headers }).catch(() => {

@@ -1,5 +1,6 @@
 // Converts between bytes and the text that users read and type. Valid UTF-8 is unchanged, and other
 // bytes are escaped as \xNN.
+import { splitWords } from "../../src/base/split-words.ts";
 import type { Bytes } from "./api.ts";
 
 const ESCAPES: Readonly<Record<string, string>> = { n: "\n", r: "\r", t: "\t" };
@@ -7,7 +8,15 @@ const ESCAPES: Readonly<Record<string, string>> = { n: "\n", r: "\r", t: "\t" };
 /** Decodes a value of the API to raw bytes. */
 export function rawOf(bytes: Bytes): Uint8Array {
   if (typeof bytes === "string") return new TextEncoder().encode(bytes);
-  return Uint8Array.from(atob(bytes.base64), (character) => character.charCodeAt(0));
+  return fromLatin1(atob(bytes.base64));
+}
+
+function fromLatin1(text: string): Uint8Array {
+  return Uint8Array.from(text, (character) => character.charCodeAt(0));
+}
+
+function toLatin1(raw: Uint8Array): string {
+  return Array.from(raw, (byte) => String.fromCharCode(byte)).join("");
 }
 
 /** Encodes raw bytes for the API: as a string if they are valid UTF-8, and as base64 otherwise. */
@@ -16,7 +25,7 @@ export function bytesOf(raw: Uint8Array): Bytes {
     return new TextDecoder("utf-8", { fatal: true, ignoreBOM: true }).decode(raw);
   } catch {
     // The bytes are not valid UTF-8.
-    return { base64: btoa(Array.from(raw, (byte) => String.fromCharCode(byte)).join("")) };
+    return { base64: btoa(toLatin1(raw)) };
   }
 }
 
@@ -24,8 +33,7 @@ export function bytesOf(raw: Uint8Array): Bytes {
 export function toText(value: unknown): string {
   if (value === null || value === undefined) return "";
   if (typeof value === "string") return value;
-  if (typeof value !== "object") return JSON.stringify(value);
-  if (!("base64" in value)) return JSON.stringify(value);
+  if (!isBinary(value)) return JSON.stringify(value);
   return Array.from(rawOf(value as Bytes), (byte) => {
     if (byte === 0x5c) return "\\\\";
     if (byte >= 0x20 && byte < 0x7f) return String.fromCharCode(byte);
@@ -49,9 +57,23 @@ export function toDisplayText(value: unknown): string {
   );
 }
 
+/** Like {@link toDisplayText}, but keeps line breaks and tabs. */
+export function toDisplayLines(value: unknown): string {
+  return toText(value).replace(INVISIBLE, (character, at: number, text: string) =>
+    "\n\t".includes(character) || text.startsWith("\r\n", at)
+      ? character
+      : toDisplayText(character),
+  );
+}
+
 /** Whether a value holds bytes that are not valid UTF-8. */
 export function isBinary(value: unknown): boolean {
-  return typeof value === "object" && value !== null && "base64" in value;
+  return typeof value === "object" && value !== null && Object.keys(value).join() === "base64";
+}
+
+/** Returns the names and values of a map, which the API sends as an object or as pairs. */
+export function pairsOf<Value = Bytes>(map: unknown): [Bytes, Value][] {
+  return (Array.isArray(map) ? map : Object.entries(map as object)) as [Bytes, Value][];
 }
 
 /** Whether two values from the API are equal. */
@@ -83,16 +105,8 @@ export function encodeKey(key: Bytes): string {
  * @throws Error if the quoting is invalid.
  */
 export function splitArgs(line: string): Bytes[] {
-  const args: Bytes[] = [];
-  const pattern = /\s*(?:"((?:[^"\\]|\\.)*)"|'((?:[^'\\]|\\.)*)'|([^\s"']+))(?=\s|$)/gy;
-  const text = line.trim();
-  while (pattern.lastIndex < text.length) {
-    const match = pattern.exec(text);
-    if (match === null)
-      throw new Error("A quote is unclosed, or a closing quote is not followed by a space.");
-    const [, double, single, plain] = match;
-    if (double !== undefined) args.push(parseEscapes(double));
-    else args.push(single?.replaceAll("\\'", "'") ?? plain!);
-  }
-  return args;
+  const words = splitWords(toLatin1(rawOf(line)));
+  if (words === null)
+    throw new Error("A quote is unclosed, or a closing quote is not followed by a space.");
+  return words.map((word) => bytesOf(fromLatin1(word)));
 }

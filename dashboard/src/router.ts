@@ -21,4 +21,6 @@ export function linkTo(page: string, parameters: Readonly<Record<string, string>
 /** Navigates to a page. */
 export function navigate(page: string, parameters: Readonly<Record<string, string>> = {}): void {
   location.hash = linkTo(page, parameters);
+  // The event comes later, and an action in between must not use the previous URL.
+  hash.value = location.hash;
 }

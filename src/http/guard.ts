@@ -73,8 +73,12 @@ export function requireSameSite(headers: IncomingHttpHeaders): void {
   const isCrossSite =
     (origin !== undefined && originHost(origin) !== host) ||
     (site !== undefined && site !== "same-origin" && site !== "none");
-  if (isCrossSite)
-    throw new Problem("CROSS_SITE", "cross-site requests are not allowed to change data");
+  if (!isCrossSite) return;
+  const detail =
+    site === "same-origin"
+      ? "a proxy has replaced the Host header: configure it to pass on the browser's"
+      : "cross-site requests are not allowed to change data";
+  throw new Problem("CROSS_SITE", detail);
 }
 
 /**

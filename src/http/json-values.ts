@@ -80,7 +80,10 @@ export function argOf(value: JsonBytes | number): string | Buffer {
 
 /** Converts a reply to JSON, together with its type. */
 export function jsonReply(reply: ReplyValue): JsonReply {
-  return { type: TYPES[reply.kind], value: jsonOf(reply) };
+  return {
+    type: TYPES[reply.kind],
+    value: reply.kind === "map" ? jsonPairs(reply.items) : jsonOf(reply),
+  };
 }
 
 /** Converts a reply, or an element of one, to JSON without its type. */
@@ -102,7 +105,10 @@ export function jsonOf(reply: ReplyValue): unknown {
     case "error":
       return Problem.ofReply(reply.text);
     case "map":
-      return jsonPairs(reply.items);
+      // Without its type, an object with only this name could not be told from bytes.
+      return reply.items.length === 2 && jsonOf(reply.items[0]!) === "base64"
+        ? [reply.items.map(jsonOf)]
+        : jsonPairs(reply.items);
     case "array":
     case "set":
     case "push":

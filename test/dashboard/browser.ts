@@ -16,6 +16,10 @@ if (chromiumPath === undefined) {
   process.stderr.write(`\nSKIPPED: no browser is on the PATH (${NAMES.join(", ")})\n`);
 }
 
+/** Whether the browser tests are skipped. In CI, they fail instead. */
+export const lacksBrowser: boolean =
+  chromiumPath === undefined && process.env["REQUIRE_PEERS"] === undefined;
+
 /** An open page. */
 export interface Tab {
   readonly page: Page;
@@ -55,4 +59,13 @@ export async function openTab(
   });
   await page.goto(url);
   return { page, problems };
+}
+
+/** Runs a line in the Console page, and returns the text of its reply on one line. */
+export async function runInConsole(page: Page, line: string): Promise<string> {
+  await page.getByLabel("Command").fill(line);
+  const entry = page.locator(".entry").nth(await page.locator(".entry").count());
+  await page.keyboard.press("Enter");
+  const reply = entry.locator("> :not(p)");
+  return (await reply.innerText()).replaceAll(/\s+/g, " ").trim();
 }

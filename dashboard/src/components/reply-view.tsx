@@ -1,7 +1,10 @@
 // Renders a command reply in the style of redis-cli, with a color for each type.
-import { isBinary, toText } from "../bytes.ts";
+import type { ComponentChildren } from "preact";
+import { useState } from "preact/hooks";
+import { isBinary, pairsOf, toDisplayLines } from "../bytes.ts";
+import { formatCount } from "../format.ts";
 
-const ITEMS_MAX = 1000;
+const ITEMS_PER_PAGE = 1000;
 
 /**
  * Renders a reply or a nested element. Nested elements have no RESP type, so their JSON type is
@@ -9,44 +12,70 @@ const ITEMS_MAX = 1000;
  */
 export function ReplyView({ type, value }: { type: string; value: unknown }) {
   if (value === null) return <pre class="value nil">(nil)</pre>;
-  if (Array.isArray(value)) return <List items={value} isSet={type === "set"} />;
-  if (typeof value === "object" && !isBinary(value)) {
-    return <Pairs pairs={Object.entries(value)} />;
+  if (Array.isArray(value) && type !== "map") return <List items={value} isSet={type === "set"} />;
+  if (type === "map" || (typeof value === "object" && !isBinary(value))) {
+    return <Pairs pairs={pairsOf(value)} />;
   }
-  if (type === "status") return <pre class="value status">{toText(value)}</pre>;
+  const text = toDisplayLines(value);
+  if (type === "status") return <pre class="value status">{text}</pre>;
   if (typeof value === "number" || type === "integer" || type === "double") {
-    return <pre class="value number">{toText(value)}</pre>;
+    return <pre class="value number">{text}</pre>;
   }
-  return <pre class={`value${isBinary(value) ? " bytes" : ""}`}>{toText(value) || '""'}</pre>;
+  return <pre class={`value${isBinary(value) ? " bytes" : ""}`}>{text || '""'}</pre>;
 }
 
-function List({ items, isSet }: { items: readonly unknown[]; isSet: boolean }) {
+/** Renders the first items, with a button for the next ones. */
+function Paged<Item>(props: {
+  items: readonly Item[];
+  children: (shown: readonly Item[]) => ComponentChildren;
+}) {
+  const { items, children } = props;
+  const [count, setCount] = useState(ITEMS_PER_PAGE);
   if (items.length === 0) return <pre class="value nil">(empty)</pre>;
   return (
-    <ol class="items">
-      {items.slice(0, ITEMS_MAX).map((item, at) => (
-        <li key={at}>
-          <span class="place">{isSet ? "~" : at + 1}</span>
-          <ReplyView type="" value={item} />
-        </li>
-      ))}
-      {items.length > ITEMS_MAX && <li class="note">and {items.length - ITEMS_MAX} more</li>}
-    </ol>
+    <div>
+      {children(items.slice(0, count))}
+      {items.length > count && (
+        <button type="button" class="link" onClick={() => setCount(2 * count)}>
+          Show more ({formatCount(items.length - count)} left)
+        </button>
+      )}
+    </div>
   );
 }
 
-function Pairs({ pairs }: { pairs: readonly (readonly [string, unknown])[] }) {
-  if (pairs.length === 0) return <pre class="value nil">(empty)</pre>;
+function List({ items, isSet }: { items: readonly unknown[]; isSet: boolean }) {
   return (
-    <dl class="pairs">
-      {pairs.slice(0, ITEMS_MAX).map(([name, value]) => (
-        <div key={name}>
-          <dt>{name}</dt>
-          <dd>
-            <ReplyView type="" value={value} />
-          </dd>
-        </div>
-      ))}
-    </dl>
+    <Paged items={items}>
+      {(shown) => (
+        <ol class="items">
+          {shown.map((item, at) => (
+            <li key={at}>
+              <span class="place">{isSet ? "~" : at + 1}</span>
+              <ReplyView type="" value={item} />
+            </li>
+          ))}
+        </ol>
+      )}
+    </Paged>
+  );
+}
+
+function Pairs({ pairs }: { pairs: readonly (readonly [unknown, unknown])[] }) {
+  return (
+    <Paged items={pairs}>
+      {(shown) => (
+        <dl class="pairs">
+          {shown.map(([name, value], at) => (
+            <div key={at}>
+              <dt>{toDisplayLines(name) || '""'}</dt>
+              <dd>
+                <ReplyView type="" value={value} />
+              </dd>
+            </div>
+          ))}
+        </dl>
+      )}
+    </Paged>
   );
 }

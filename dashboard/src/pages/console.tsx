@@ -1,72 +1,41 @@
 // The Console page, which runs commands like redis-cli. It has a history, completion and syntax
 // help from COMMAND DOCS, and shows replies by type.
-import { signal } from "@preact/signals";
-import { useEffect, useRef, useState } from "preact/hooks";
-import { command, errorReplyOf } from "../api.ts";
-import { toText, splitArgs } from "../bytes.ts";
+import { useEffect, useLayoutEffect, useRef, useState } from "preact/hooks";
 import { docsOf, loadDocs, matchingDocs, type CommandDoc } from "../command-docs.ts";
+import {
+  cancel,
+  dangerOf,
+  database,
+  enter,
+  entries,
+  type Entry,
+  lines,
+} from "../console-transcript.ts";
 import { formatMicros } from "../format.ts";
 import { Confirm } from "../components/dialog.tsx";
 import { ReplyView } from "../components/reply-view.tsx";
-import type { Reply } from "../api.ts";
+import { showToast } from "../components/toast.tsx";
 
-interface Entry {
-  readonly id: number;
-  readonly db: number;
-  readonly line: string;
-  readonly reply: Reply | null;
-  readonly failure: string | null;
-  readonly usec: number;
-}
-
-const ENTRIES_MAX = 200;
 const SUGGESTIONS_MAX = 8;
-
-// The transcript and history are kept only in memory, because commands may contain secrets.
-const entries = signal<readonly Entry[]>([]);
-const lines = signal<readonly string[]>([]);
-const database = signal(0);
-/** A FLUSHALL or FLUSHDB line that awaits confirmation, because it cannot be undone. */
-const pendingFlush = signal<string | null>(null);
-const FLUSH_COMMAND = /^\s*flush(all|db)\b/i;
-let lastId = 0;
-
-async function run(line: string): Promise<void> {
-  const text = line.trim();
-  if (text === "") return;
-  if (lines.value.at(-1) !== text) lines.value = [...lines.value, text];
-  if (text.toLowerCase() === "clear") {
-    entries.value = [];
-    return;
-  }
-  const db = database.value;
-  const startedMs = performance.now();
-  const result = await resultOf(db, text);
-  const usec = (performance.now() - startedMs) * 1000;
-  const entry = { id: ++lastId, db, line: text, usec, ...result };
-  entries.value = [...entries.value.slice(1 - ENTRIES_MAX), entry];
-}
-
-async function resultOf(db: number, text: string): Promise<Pick<Entry, "reply" | "failure">> {
-  try {
-    const args = splitArgs(text);
-    if (toText(args[0]).toLowerCase() === "select") {
-      const chosen = Number(args[1]);
-      if (!(chosen >= 0 && chosen < 16))
-        throw new Error("SELECT requires a database number from 0 to 15.");
-      database.value = chosen;
-      return { reply: { type: "status", value: "OK" }, failure: null };
-    }
-    return { reply: await command(db, ...args), failure: null };
-  } catch (error) {
-    return { reply: null, failure: errorReplyOf(error) };
-  }
-}
 
 /** Shows the transcript and the prompt. */
 export function Console() {
   const end = useRef<HTMLDivElement>(null);
-  useEffect(() => end.current?.scrollIntoView({ block: "end" }), [entries.value]);
+  const [unconfirmed, setUnconfirmed] = useState<{ line: string; db: string } | null>(null);
+  const db = database();
+  // A confirmation is void in another database.
+  const danger = unconfirmed?.db === db ? dangerOf(unconfirmed.line, db) : null;
+  useEffect(() => void end.current?.scrollIntoView({ block: "end" }), [entries.value]);
+  useEffect(() => setUnconfirmed(null), [db]);
+  useLayoutEffect(() => () => entries.peek().forEach(cancel), []);
+  const submit = (line: string): void => {
+    if (dangerOf(line, database()) === null) enter(line, database());
+    else setUnconfirmed({ line, db: database() });
+  };
+  const confirm = async (): Promise<null> => {
+    enter(unconfirmed!.line, db);
+    return null;
+  };
   return (
     <div class="console">
       <div class="transcript" role="log" aria-label="Replies">
@@ -82,72 +51,71 @@ export function Console() {
         ))}
         <div ref={end} />
       </div>
-      <Prompt />
-      {pendingFlush.value !== null && <ConfirmFlush line={pendingFlush.value} />}
+      <Prompt onEnter={submit} />
+      {danger !== null && (
+        <Confirm
+          title={danger.title}
+          confirmLabel={danger.label}
+          run={confirm}
+          onClose={() => setUnconfirmed(null)}
+        >
+          <p>{danger.effect}</p>
+        </Confirm>
+      )}
     </div>
   );
 }
 
-function ConfirmFlush({ line }: { line: string }) {
-  const isAll = /^\s*flushall/i.test(line);
-  const close = (): void => {
-    pendingFlush.value = null;
-  };
-  const confirmed = async (): Promise<boolean> => {
-    await run(line);
-    return true;
-  };
-  return (
-    <Confirm title="Delete all keys?" confirmLabel="Delete all" run={confirmed} onClose={close}>
-      <p>
-        {isAll ? "All keys in all databases" : `All keys in database ${database.value}`} will be
-        deleted on all nodes. This cannot be undone.
-      </p>
-    </Confirm>
-  );
-}
-
-function EntryView({ entry: { db, line, reply, failure, usec } }: { entry: Entry }) {
+function EntryView({ entry }: { entry: Entry }) {
+  const { db, line, outcome } = entry;
   return (
     <div class="entry">
       <p class="asked">
         <span class="prompt">{promptOf(db)}</span>
         <span>{line}</span>
-        <span class="note">{formatMicros(usec)}</span>
+        {outcome?.usec !== undefined && <span class="note">{formatMicros(outcome.usec)}</span>}
       </p>
-      {failure !== null && <pre class="error">{failure}</pre>}
-      {reply !== null && <ReplyView type={reply.type} value={reply.value} />}
+      {outcome === null ? (
+        <p class="note">
+          Waiting…{" "}
+          <button type="button" class="link" onClick={() => cancel(entry)}>
+            Stop waiting
+          </button>
+        </p>
+      ) : "reply" in outcome ? (
+        <ReplyView {...outcome.reply} />
+      ) : (
+        <pre class="error">{outcome.failure}</pre>
+      )}
     </div>
   );
 }
 
-function promptOf(db: number): string {
-  return db === 0 ? "›" : `${db} ›`;
+function promptOf(db: string): string {
+  return db === "0" ? "›" : `${db} ›`;
 }
 
-function Prompt() {
+function Prompt({ onEnter }: { onEnter: (line: string) => void }) {
   const [line, setLine] = useState("");
   const [historyIndex, setHistoryIndex] = useState<number | null>(null);
-  const [chosen, setChosen] = useState(0);
   const input = useRef<HTMLInputElement>(null);
   useEffect(() => input.current?.focus(), []);
   useEffect(() => void loadDocs(line, SUGGESTIONS_MAX), [line]);
   const isNaming = !/\s$/.test(line) && docsOf(line) === null;
   const suggestions = isNaming ? matchingDocs(line).slice(0, SUGGESTIONS_MAX) : [];
   const known = docsOf(line);
-  const type = (text: string): void => {
-    setLine(text);
-    setChosen(0);
-  };
   const recall = (step: number): void => {
-    const next = (historyIndex ?? lines.value.length) + step;
+    const next = Math.max(0, (historyIndex ?? lines.value.length) + step);
     const isPast = next >= lines.value.length;
-    setHistoryIndex(isPast ? null : Math.max(0, next));
-    setLine(isPast ? "" : lines.value[Math.max(0, next)]!);
+    if (isPast && historyIndex === null) return;
+    setHistoryIndex(isPast ? null : next);
+    setLine(isPast ? "" : lines.value[next]!);
   };
   const onKeyDown = (event: KeyboardEvent): void => {
-    const found = suggestions[chosen];
-    if (event.key === "Tab" && found !== undefined && line !== "") type(`${found.name} `);
+    // An input method uses these keys to choose among its candidates.
+    if (event.isComposing) return;
+    const [found] = suggestions;
+    if (event.key === "Tab" && found !== undefined && line !== "") setLine(`${found.name} `);
     else if (event.key === "ArrowUp") recall(-1);
     else if (event.key === "ArrowDown") recall(1);
     else return;
@@ -157,22 +125,22 @@ function Prompt() {
     event.preventDefault();
     setHistoryIndex(null);
     setLine("");
-    if (FLUSH_COMMAND.test(line)) pendingFlush.value = line;
-    else void run(line);
+    if (line.trim() !== "") onEnter(line);
   };
   return (
     <form class="prompt-line" onSubmit={submit}>
-      {line !== "" && <Help known={known} suggestions={suggestions} onChoose={type} />}
+      {line !== "" && <Help known={known} suggestions={suggestions} onChoose={setLine} />}
       <label>
-        <span class="prompt">{promptOf(database.value)}</span>
+        <span class="prompt">{promptOf(database())}</span>
         <input
           ref={input}
           data-search
           aria-label="Command"
           placeholder="Type a command"
           value={line}
-          onInput={(event) => type(event.currentTarget.value)}
+          onInput={(event) => setLine(event.currentTarget.value)}
           onKeyDown={onKeyDown}
+          onPaste={rejectLines}
           autocomplete="off"
           autocapitalize="off"
           spellcheck={false}
@@ -183,6 +151,13 @@ function Prompt() {
       </button>
     </form>
   );
+}
+
+/** The input would join the lines with spaces, which would make them one different command. */
+function rejectLines(event: ClipboardEvent): void {
+  if (!/[\r\n]/.test(event.clipboardData?.getData("text").trimEnd() ?? "")) return;
+  event.preventDefault();
+  showToast("Paste one line at a time. In double quotes, write a line break as \\n.", true);
 }
 
 function Help({
@@ -200,7 +175,7 @@ function Help({
         <code>
           <b>{known.name}</b> {known.syntax}
         </code>
-        <span class="note">{toText(known.summary)}</span>
+        <span class="note">{known.summary}</span>
       </p>
     );
   }

@@ -1,5 +1,6 @@
 // The Search page: the indexes with their size and build progress, and a query box for one of them.
-import { useEffect, useState } from "preact/hooks";
+import { useEffect, useRef, useState } from "preact/hooks";
+import { searchLimits } from "../../../src/base/limits/search.ts";
 import { type Bytes, command, type Reply, requestJson } from "../api.ts";
 import { isBinary, rawOf, toDisplayText, toText } from "../bytes.ts";
 import { capitalized, formatCount, formatPercent, formatSize, pluralize } from "../format.ts";
@@ -47,7 +48,7 @@ interface Found {
 const POLL_MS = 2000;
 const PAGE = 20;
 /** FT.SEARCH rejects a page that ends after this row. */
-const ROWS_MAX = 10_000;
+const ROWS_MAX = searchLimits.searchResultsMax.value as number;
 const TEXT_MAX = 120;
 
 const isBuilt = ({ progress }: Index): boolean => progress >= 1;
@@ -167,14 +168,19 @@ function Query({ index, info }: { index: Index; info: IndexInfo | string | undef
   const query = route.value.parameters.get("query") ?? "";
   const [round, setRound] = useState(0);
   const [typed, setTyped] = useState(query);
+  const panel = useRef<HTMLElement>(null);
+  const isChosen = route.value.parameters.has("index");
   useEffect(() => setTyped(query), [query]);
+  useEffect(() => {
+    if (isChosen) panel.current?.scrollIntoView({ block: "nearest" });
+  }, [isChosen]);
   const submit = (event: Event): void => {
     event.preventDefault();
     if (typed === query) setRound(round + 1);
     else navigate("search", { index: toText(index.name), query: typed });
   };
   return (
-    <section class="panel" aria-label="Query">
+    <section ref={panel} class="panel" aria-label="Query">
       <header>
         <h2>
           <Text value={index.name} />
@@ -238,7 +244,7 @@ function Problems({ info }: { info: IndexInfo | string }) {
   if (failures === 0) return null;
   return (
     <p class="lacking">
-      {pluralize(failures, "document")} could not be indexed, and no query finds{" "}
+      {pluralize(failures, "document")} could not be indexed, so queries can miss{" "}
       {failures === 1 ? "it:" : "them. One is"} <KeyLink name={errors["last indexing error key"]} />{" "}
       (<Text value={errors["last indexing error"]} />
       ).
@@ -247,10 +253,14 @@ function Problems({ info }: { info: IndexInfo | string }) {
 }
 
 function Results({ index, query }: { index: Index; query: string }) {
-  const [offset, setOffset] = useState(0);
+  const page = route.value.parameters.get("page") ?? "1";
+  const offset = (Number(page) - 1) * PAGE;
+  const setOffset = (next: number): void =>
+    navigate("search", { index: toText(index.name), query, page: `${next / PAGE + 1}` });
   // Vectors are large and unreadable, so they are not requested.
   const fields = index.fields.filter(({ type }) => type !== "VECTOR");
   const load = async (): Promise<Found & { readonly first: number }> => {
+    if (!/^[1-9]\d*$/.test(page)) throw new Error(`"${page}" in the URL is not a page number.`);
     const returned = fields.flatMap(({ name }, at) => [name, "AS", at]);
     // Dialect 3 has the syntax of dialect 2, but returns every value that a JSONPath selects.
     const options = ["WITHSCORES", "LIMIT", offset, PAGE, "DIALECT", 3];
@@ -264,7 +274,7 @@ function Results({ index, query }: { index: Index; query: string }) {
     ];
     return { ...((await command(0, "FT.SEARCH", ...args)).value as Found), first: offset };
   };
-  const loaded = useLoaded(load, [offset]);
+  const loaded = useLoaded(load, [page]);
   // The space keeps a field name that starts with # from marking its column as numeric.
   const titles = fields.map(({ name, type }) => {
     return `${type === "NUMERIC" ? "#" : " "}${toDisplayText(name)}`;
@@ -297,8 +307,16 @@ function Results({ index, query }: { index: Index; query: string }) {
 function Value({ on, value }: { on: Index["on"]; value: Bytes | undefined }) {
   if (value === undefined) return <>–</>;
   if (isBinary(value)) return <span class="note">binary, {formatSize(rawOf(value).length)}</span>;
-  const parts = on === "JSON" ? (JSON.parse(value as string) as unknown[]).flat() : [value];
-  return <Text value={parts.map(toText).join(", ")} max={TEXT_MAX} />;
+  return <Text value={on === "JSON" ? listOf(value as string) : value} max={TEXT_MAX} />;
+}
+
+/** Lists the values of a JSON array. Parsing it would round long numbers. */
+function listOf(json: string): string {
+  const values = json.match(/"(?:[^"\\]|\\.)*"|[^\s[\],"]+/g) ?? [];
+  if (values.some((text) => text.startsWith("{"))) return json;
+  return values
+    .map((text) => (text.startsWith('"') ? (JSON.parse(text) as string) : text))
+    .join(", ");
 }
 
 function Pager(props: { first: number; total: number; onChoose: (offset: number) => void }) {

@@ -56,8 +56,9 @@ const logIn = route({
   example: `-d '{"user": "default", "password": "secret"}' $URL/v1/login`,
   run: async ({ context, request, reply, body }) => {
     const token = await context.logins.logIn(body.user, body.password, remoteOf(request.socket));
-    const isSecure = request.protocol === "https" ? "; Secure" : "";
-    const rules = `Path=/; HttpOnly; SameSite=Strict${isSecure}`;
+    // Behind a proxy that terminates TLS, only the origin shows that the browser uses it.
+    const isSecure = request.protocol === "https" || request.headers.origin?.startsWith("https:");
+    const rules = `Path=/; HttpOnly; SameSite=Strict${isSecure === true ? "; Secure" : ""}`;
     reply.header("set-cookie", `${context.logins.cookieName}=${token}; ${rules}`);
     return { user: body.user, token };
   },
