@@ -18,7 +18,8 @@ applies to the empty key: \`/v1/keys/?key=\`.
 
 **Binary data in JSON.** In requests and responses, valid UTF-8 is a JSON string, and other bytes
 are written as \`{"base64": "..."}\`. A number in a request stands for its decimal text, and is
-never rounded. In a response, an integer beyond 2^53 is a string.
+never rounded. In a response, an integer beyond 2^53 is a string. A map is an object, or an array of
+pairs if a name is binary or repeated, or if the map is nested and its only name is \`base64\`.
 
 **Invalid input** gets status 400 and has no effect. This includes unknown or repeated parameters
 and fields, values of the wrong type, invalid UTF-8 and lone surrogates in JSON, and a body that the
