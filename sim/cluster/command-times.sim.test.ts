@@ -4,6 +4,7 @@ import { beforeAll, expect, test } from "vitest";
 import { loadScripts } from "../../src/lua/loaded-engine.ts";
 import { sha1Hex } from "../../src/lua/sha1.ts";
 import { ChangeFeedFixture } from "./testing/change-feed-fixture.ts";
+import { plain } from "./testing/cluster-fixture.ts";
 
 const SOURCE = "return(redis.call('incr','a'))";
 const SHA = sha1Hex(Buffer.from(SOURCE));
@@ -55,6 +56,27 @@ test.each([
   expect(logged.filter((text) => !text.startsWith("SLOWLOG"))).toEqual([line, line, line]);
   expect(timedRuns(name)).toBe(3);
 });
+
+test.each(["set a 1", "get b", "mset a 1 b 2", "eval return(1) 1 a", "eval return(2) 2 a b"])(
+  "%s is logged with the application as its client, even if that has disconnected",
+  async (line) => {
+    await sendToAll("CONFIG SET slowlog-log-slower-than 0");
+    await sendToAll("SLOWLOG RESET");
+    const clients: string[] = [];
+    for (const [at, machine] of site.fleet.serving.entries()) {
+      const client = site.clientAt(machine);
+      await site.run(client.call("CLIENT", "SETNAME", `app-${at}`));
+      const info = plain(await site.run(client.call("CLIENT", "INFO"))) as string;
+      clients.push(`${/ addr=(\S+)/.exec(info)![1]} app-${at}`);
+      await site.run(client.call(...line.split(" ")));
+      client.close();
+    }
+    await site.advance(100);
+    const entries = (await sendToAll("SLOWLOG GET 100")).flat() as string[][][];
+    const logged = entries.filter((entry) => entry[3]!.join(" ") === line);
+    expect(logged.map((entry) => entry.slice(4).join(" ")).toSorted()).toEqual(clients.toSorted());
+  },
+);
 
 test("EVAL and EVALSHA are the same write for an idempotency token", async () => {
   await sendToAll("SET a 0");

@@ -61,6 +61,8 @@ export const LEVELS = [
       "mergedMasters",
       "searchWindows",
       "defaultDialect",
+      "txnSessions",
+      "scanWithUsage",
     ],
   },
 ] as const;

@@ -57,6 +57,7 @@ export interface ReplyTarget extends ReplyRecipient {
    * @param sampledRuns If above 0, this is a sample of a fast command, and represents that many
    * runs.
    * @param source The source of a script, if `args` does not contain it.
+   * @param client The client's session, if an internal session has sent the operation for it.
    */
   onTimed?(
     command: DataCommand,
@@ -64,6 +65,7 @@ export interface ReplyTarget extends ReplyRecipient {
     args: Args,
     sampledRuns: number,
     source?: Uint8Array,
+    client?: number,
   ): void;
   /**
    * The operations come from independent callers, so their order across shards need not be kept.

@@ -24,7 +24,7 @@ export function serveNode(
   const { node, membership } = cluster;
   const { scheduler, network, random, report, connect } = platform;
   const { clock } = node.environment;
-  const { accessLease } = node.peers;
+  const { accessLease, leaderQueries } = node.peers;
   const server = RespServer.create(
     {
       clock,
@@ -44,7 +44,8 @@ export function serveNode(
     features,
   );
   for (const { attach } of features) attach?.(server, cluster);
-  node.forwards.onForwardTimed = forwardTimeListenerOf(server);
+  node.forwards.onForwardTimed = forwardTimeListenerOf(server, leaderQueries);
+  leaderQueries.localClientOf = (session) => server.sessions.clientOf(session);
   membership.removal.onChange = () => server.setRemoval(membership.removal.error);
   membership.removal.onChange();
   node.attachServer({

@@ -36,6 +36,7 @@ export type RequestLimit =
   | "skippedArgumentBytesMax"
   | "skippedArgumentsMax"
   | "commandNamesMax"
+  | "closedClientsMin"
   | "diagnosticLogEntriesMax";
 
 /** The allowance for the headers of a Raft log entry and of the message that carries it. */
@@ -304,6 +305,14 @@ export const requestLimits: Record<RequestLimit, Limit> = {
     description:
       "Names in one `COMMAND INFO` or `COMMAND DOCS` call, during which other clients wait.",
     whenExceeded: "The call is rejected. Omit the names to get all commands.",
+  },
+  closedClientsMin: {
+    value: 2_048,
+    unit: "number",
+    description:
+      "Closed connections whose addresses a node keeps for the slow logs of other nodes.",
+    whenExceeded: "An entry for an earlier connection shows the node as its client.",
+    isInternal: true,
   },
   diagnosticLogEntriesMax: {
     value: 100_000,

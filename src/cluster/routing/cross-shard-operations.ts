@@ -150,7 +150,11 @@ export async function runCrossShard(
     // A script may find more keys as it runs, so migrations pause if it has had to start over.
     const needsPause =
       mayUseAll || (isScripted(command.id) && migrationPauses.isRetry(first, owners));
-    const running = gateway.run({ ...operation, isAbandoned }, owners, undeclared);
+    const running = gateway.run(
+      { ...operation, isAbandoned, session: target.sessionId },
+      owners,
+      undeclared,
+    );
     return needsPause ? migrationPauses.during(first, owners, running) : running;
   };
   if (operations.length > 1 && gateway.acceptsPipelines) {

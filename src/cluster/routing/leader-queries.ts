@@ -1,6 +1,6 @@
 // Asks the leader of a shard for facts that are not part of the replicated state, so that no read
 // command can return them: the progress of its followers, how it stores a key, slot sizes, and
-// whether clients are waiting for locks.
+// whether clients are waiting for locks. A leader also asks who has sent a forwarded command.
 import { limits } from "../../base/limits/limits.ts";
 import { slotOfKey } from "../../base/slot.ts";
 import { describeKey } from "../../commands/keys/describe-key.ts";
@@ -25,7 +25,14 @@ const EMPTY_QUERY = {
   slots: [],
   syncs: false,
   lockedShard: 0,
+  session: 0,
 };
+
+/** The address and the name of a client's connection. */
+export interface NamedClient {
+  readonly address: string;
+  readonly name: string;
+}
 
 interface LeaderQueriesDeps {
   readonly environment: NodeEnvironment;
@@ -37,6 +44,8 @@ interface LeaderQueriesDeps {
 }
 
 export class LeaderQueries {
+  /** Set by the server. Returns the client of one of this node's sessions. */
+  localClientOf: ((session: number) => NamedClient | undefined) | null = null;
   readonly #deps: LeaderQueriesDeps;
   readonly #open = new Map<number, (reply: LeaderQueryReply | null) => void>();
   #nextRequest: number;
@@ -102,6 +111,13 @@ export class LeaderQueries {
     return (await this.#ask(leader, { lockedShard }))?.hasNoWaiters !== true;
   }
 
+  /** Returns the client for which a node has forwarded, or null if the node does not supply it. */
+  async clientOf(node: number, session: number): Promise<NamedClient | null> {
+    const reply = await this.#ask(node, { session });
+    if (reply === null || reply.clientAddress === "") return null;
+    return { address: reply.clientAddress, name: reply.clientName };
+  }
+
   onMessage(from: number, message: LeaderQuery | LeaderQueryReply): void {
     const { environment, identity, shards } = this.#deps;
     if (message.kind === "leaderQueryReply") this.#open.get(message.request)?.(message);
@@ -118,6 +134,7 @@ export class LeaderQueries {
   }
 
   #answer(from: number, query: LeaderQuery, results: Partial<LeaderQueryReply>): void {
+    const client = this.localClientOf?.(query.session);
     this.#deps.transport.send(from, {
       kind: "leaderQueryReply",
       request: query.request,
@@ -125,6 +142,8 @@ export class LeaderQueries {
       description: this.#descriptionOf(query),
       slotBytes: [],
       hasNoWaiters: this.#hasNoWaiters(query.lockedShard),
+      clientAddress: client?.address ?? "",
+      clientName: client?.name ?? "",
       ...results,
     });
   }

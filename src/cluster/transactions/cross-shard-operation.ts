@@ -24,6 +24,8 @@ export interface CrossShardOperation {
   readonly budgetCode?: number;
   /** See `TxnRequest.writers`. */
   readonly writers?: readonly number[] | undefined;
+  /** See `TxnRequest.session`. */
+  readonly session?: number;
 }
 
 /** The owners of the hash slots according to this node's slot map. */

@@ -218,7 +218,8 @@ export class Transactions {
         sendReply(target, sequence, result.reply);
         const client = decodeCall(request.operation, request.protocol);
         const usec = isStatus(result.reply) ? undefined : result.usec;
-        if (usec !== undefined) target.onTimed?.(client.command, usec, client.args, 0);
+        if (usec !== undefined)
+          target.onTimed?.(client.command, usec, client.args, 0, undefined, request.session);
       } else if (result.outcome === "unknown") target.failReply(sequence, result);
       else {
         // Report a final failure, because another leader would fail too. Only the client's node can

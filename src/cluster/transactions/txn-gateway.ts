@@ -71,6 +71,7 @@ export class TxnGateway {
   readonly #keyReads: CrossShardReader;
   readonly #admission: RequestAdmission;
   readonly #allKeys: AllKeysReader;
+  readonly #level: Pick<FeatureLevel, "supports">;
 
   /** @param identity From `WriterIdentities`. It is unique to this start of this node. */
   constructor(
@@ -82,6 +83,7 @@ export class TxnGateway {
   ) {
     this.#notifications = notifications;
     this.#port = port;
+    this.#level = level;
     this.ids = new TxnIds(identity);
     this.#keyReads = new CrossShardReader(port, host);
     this.#admission = new RequestAdmission(host.clock);
@@ -166,11 +168,14 @@ export class TxnGateway {
   }
 
   async #runTransaction(
-    { isAbandoned }: CrossShardOperation,
+    { isAbandoned, session }: CrossShardOperation,
     operation: RoutedOperation,
   ): Promise<CrossShardOutcome> {
     const { allSlots, readsAll } = operation.named;
-    const transaction = transactionOf(operation, allSlots || readsAll);
+    const transaction = {
+      ...transactionOf(operation, allSlots || readsAll),
+      session: this.#level.supports("txnSessions") ? session : undefined,
+    };
     const decided = await this.#admission.run(
       transaction.shards.map(({ shard }) => shard).join(),
       isAbandoned,

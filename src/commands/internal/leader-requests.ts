@@ -141,6 +141,8 @@ export interface TxnRequest {
    * has a session or 0 for each command. Requires `logsCommands`.
    */
   readonly writers?: readonly number[] | undefined;
+  /** The client's session, for the coordinator's slow log. */
+  readonly session?: number | undefined;
   /** The RESP version of the reply. */
   readonly protocol: number;
   /** In ascending order of shard number. The last one is the coordinator. */
@@ -152,6 +154,7 @@ const TRANSACTION_BYTES = 3;
 const IS_SCRIPT = 1;
 const LOGS_COMMANDS = 2;
 const IS_PACKED = 4;
+const SESSION_BYTES = 8;
 const SHARD_BYTES = 4;
 
 /** Encodes the arguments of {@link requestTxnCommand}. */
@@ -163,7 +166,10 @@ export function txnRequestArguments(
   const packed = packRepeatedSources(operation);
   const kind =
     (isScript ? IS_SCRIPT : 0) | (logsCommands ? LOGS_COMMANDS : 0) | (packed ? IS_PACKED : 0);
-  const head = packTxnHeader(requestId, (out) => out.u8(flagBits(flags)).u8(protocol).u8(kind));
+  const head = packTxnHeader(requestId, (out) => {
+    out.u8(flagBits(flags)).u8(protocol).u8(kind);
+    return transaction.session === undefined ? out : out.f64(transaction.session);
+  });
   const parts = [head, packed ?? operation];
   for (const { shard, names } of shards) {
     const keys = pack((out) => putNames(out.u32(shard), names.keys));
@@ -175,9 +181,10 @@ export function txnRequestArguments(
 
 /** Decodes what {@link txnRequestArguments} wrote. The result may point into the arguments. */
 export function readTxnRequest(args: Args): TxnRequest {
-  const requestId = readTxnHeader(args, TRANSACTION_BYTES);
   const { bytes, view } = args;
   const at = afterTxnHeader(args);
+  const hasSession = args.offset(1) + args.length(1) > at + TRANSACTION_BYTES;
+  const requestId = readTxnHeader(args, TRANSACTION_BYTES + (hasSession ? SESSION_BYTES : 0));
   const shards: ShardNames[] = [];
   for (let index = 3; index + 1 < args.count; index += 2) {
     const keys = unpackNames(args.bytesAt(index).subarray(SHARD_BYTES));
@@ -200,6 +207,7 @@ export function readTxnRequest(args: Args): TxnRequest {
     isScript,
     logsCommands,
     writers,
+    session: hasSession ? view.getFloat64(at + TRANSACTION_BYTES, true) : undefined,
     shards,
     operation: (kind & IS_PACKED) === 0 ? args.bytesAt(2) : unpackRepeatedSources(args.bytesAt(2)),
   };

@@ -123,8 +123,15 @@ class PeerSession implements ReplyTarget {
     this.#owner.respondLong(this, request, chunks, true);
   }
 
-  onTimed(command: DataCommand, usec: number, args: Args, sampledRuns: number): void {
-    this.#owner.onTimed(this.from, command, usec, args, sampledRuns);
+  onTimed(
+    command: DataCommand,
+    usec: number,
+    args: Args,
+    sampledRuns: number,
+    _source?: Uint8Array,
+    client: number = this.sessionId,
+  ): void {
+    this.#owner.onTimed(this.from, client, command, usec, args, sampledRuns);
   }
 
   isGone(request: number): boolean {
@@ -138,9 +145,10 @@ class PeerSession implements ReplyTarget {
  */
 export type StartLongRead = (bytes: Uint8Array, target: ReplyTarget, sequence: number) => boolean;
 
-/** Receives the run time of a command that node `from` has forwarded. */
+/** Receives the run time of a command that node `from` has forwarded for one of its sessions. */
 export type ForwardTimeListener = (
   from: number,
+  session: number,
   command: DataCommand,
   usec: number,
   args: Args,

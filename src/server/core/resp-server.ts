@@ -243,7 +243,7 @@ export class RespServer {
   }
 
   onSessionClosed(session: Session): void {
-    this.sessions.delete(session.id);
+    this.sessions.remove(session);
     this.environment.identities.clients.disconnect(session, this.clock.monotonicMs());
     for (const part of this.parts.all) part.onClosed?.(session);
     this.replies.drop(session);

@@ -1,12 +1,22 @@
 // The open sessions of a server, and the IDs of clients and of SLOWLOG and ACL LOG entries. With
 // `--workers`, N nodes share one port and appear as one server, so each uses every Nth ID.
+import { limits } from "../../base/limits/limits.ts";
+import type { NamedClient } from "../../cluster/routing/leader-queries.ts";
 import type { Session } from "./session.ts";
 import type { RespServer } from "./resp-server.ts";
+
+/** The part of a client's name that is reported to other nodes. */
+const NAME_LENGTH_MAX = 256;
 
 /** The open sessions by client ID. It also enforces `maxclients`. */
 export class SessionList extends Map<number, Session> {
   /** The sessions that in-process callers share. Their clients are counted elsewhere. */
   readonly #shared = new Set<number>();
+  /** By session ID, which other nodes know instead of the client ID. */
+  readonly #open = new Map<number, Session>();
+  /** The clients of recently closed sessions. A client that times out is gone before its reply. */
+  #closed = new Map<number, NamedClient>();
+  #closedEarlier = new Map<number, NamedClient>();
   /** The number of client IDs issued so far. */
   #count = 0;
 
@@ -36,13 +46,31 @@ export class SessionList extends Map<number, Session> {
 
   add(session: Session, isShared: boolean): void {
     this.set(session.id, session);
+    this.#open.set(session.sessionId, session);
     if (isShared) this.#shared.add(session.id);
   }
 
-  override delete(id: number): boolean {
-    this.#shared.delete(id);
-    return super.delete(id);
+  remove(session: Session): void {
+    this.delete(session.id);
+    this.#shared.delete(session.id);
+    this.#open.delete(session.sessionId);
+    this.#closed.set(session.sessionId, namedClientOf(session));
+    if (this.#closed.size >= limits.closedClientsMin)
+      [this.#closedEarlier, this.#closed] = [this.#closed, new Map()];
   }
+
+  /** Returns the client of an open or recently closed session. */
+  clientOf(sessionId: number): NamedClient | undefined {
+    const open = this.#open.get(sessionId);
+    if (open !== undefined) return namedClientOf(open);
+    return this.#closed.get(sessionId) ?? this.#closedEarlier.get(sessionId);
+  }
+}
+
+function namedClientOf({ connection, state }: Session): NamedClient {
+  // Copy the name, because a slice would keep all of a long one in memory.
+  const name = state.name && Buffer.from(state.name.slice(0, NAME_LENGTH_MAX)).toString();
+  return { address: connection.remote, name };
 }
 
 /** The sequence of client IDs that a server issues. */

@@ -928,6 +928,7 @@ export interface LeaderQuery {
   readonly slots: readonly number[];
   readonly syncs: boolean;
   readonly lockedShard: number;
+  readonly session: number;
 }
 
 /** Decodes `LeaderQuery`. Missing fields are zero, empty or undefined. */
@@ -942,6 +943,7 @@ export function readLeaderQuery(pbf: PbfReader, end?: number): LeaderQuery {
     slots: [],
     syncs: false,
     lockedShard: 0,
+    session: 0,
   };
   let field: number;
   while ((field = pbf.nextField(end))) {
@@ -954,6 +956,7 @@ export function readLeaderQuery(pbf: PbfReader, end?: number): LeaderQuery {
     else if (field === 7) pbf.readPackedVarint(obj.slots);
     else if (field === 8) obj.syncs = pbf.readBoolean();
     else if (field === 9) obj.lockedShard = pbf.readVarint();
+    else if (field === 10) obj.session = pbf.readVarint();
   }
   return obj;
 }
@@ -969,6 +972,7 @@ export function writeLeaderQuery(obj: LeaderQuery, pbf: PbfWriter): void {
   if (obj.slots) pbf.writePackedVarint(7, obj.slots as number[]);
   if (obj.syncs) pbf.writeBooleanField(8, obj.syncs);
   if (obj.lockedShard) pbf.writeVarintField(9, obj.lockedShard);
+  if (obj.session) pbf.writeVarintField(10, obj.session);
 }
 
 /** `LeaderQueryReply` in proto/kvorum.proto. */
@@ -978,6 +982,8 @@ export interface LeaderQueryReply {
   readonly description: string;
   readonly slotBytes: readonly number[];
   readonly hasNoWaiters: boolean;
+  readonly clientAddress: string;
+  readonly clientName: string;
 }
 
 /** Decodes `LeaderQueryReply`. Missing fields are zero, empty or undefined. */
@@ -988,6 +994,8 @@ export function readLeaderQueryReply(pbf: PbfReader, end?: number): LeaderQueryR
     description: "",
     slotBytes: [],
     hasNoWaiters: false,
+    clientAddress: "",
+    clientName: "",
   };
   let field: number;
   while ((field = pbf.nextField(end))) {
@@ -996,6 +1004,8 @@ export function readLeaderQueryReply(pbf: PbfReader, end?: number): LeaderQueryR
     else if (field === 3) obj.description = pbf.readString();
     else if (field === 4) pbf.readPackedVarint(obj.slotBytes);
     else if (field === 5) obj.hasNoWaiters = pbf.readBoolean();
+    else if (field === 6) obj.clientAddress = pbf.readString();
+    else if (field === 7) obj.clientName = pbf.readString();
   }
   return obj;
 }
@@ -1007,6 +1017,8 @@ export function writeLeaderQueryReply(obj: LeaderQueryReply, pbf: PbfWriter): vo
   if (obj.description) pbf.writeStringField(3, obj.description);
   if (obj.slotBytes) pbf.writePackedVarint(4, obj.slotBytes as number[]);
   if (obj.hasNoWaiters) pbf.writeBooleanField(5, obj.hasNoWaiters);
+  if (obj.clientAddress) pbf.writeStringField(6, obj.clientAddress);
+  if (obj.clientName) pbf.writeStringField(7, obj.clientName);
 }
 
 /** `ReplicationProgress` in proto/kvorum.proto. */

@@ -365,6 +365,7 @@ export const messagesByKind: {
     kind: fc.constant("leaderQuery"),
     syncs: fc.boolean(),
     lockedShard: uint53,
+    session: uint53,
     slotShard: uint53,
     slots: fc.array(uint53),
     request: uint53,
@@ -376,6 +377,8 @@ export const messagesByKind: {
   leaderQueryReply: fc.record({
     kind: fc.constant("leaderQueryReply"),
     hasNoWaiters: fc.boolean(),
+    clientAddress: fc.string(),
+    clientName: fc.string(),
     slotBytes: fc.array(uint53),
     request: uint53,
     progress: fc.array(fc.record({ shard: uint53, index: uint53, replicas: fc.nat() })),

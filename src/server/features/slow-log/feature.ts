@@ -24,8 +24,8 @@ interface SlowLogEntry {
   readonly time: number;
   readonly usec: number;
   readonly args: readonly string[];
-  readonly client: string;
-  readonly clientName: string;
+  /** Not a copy, because the client of a forwarded command is filled in later. */
+  readonly client: SlowClient;
 }
 
 /** A bounded list of slow commands. */
@@ -68,8 +68,7 @@ export class SlowLog implements FeaturePart {
       time: Math.floor(this.#server.nowMs() / 1000),
       usec: Math.round(usec),
       args: shownArguments(entry, args),
-      client: client.address,
-      clientName: client.name,
+      client,
     });
     this.resize(this.lengthMax);
   }
@@ -157,8 +156,8 @@ function writeSlowEntry(entry: SlowLogEntry, reply: ReplyWriter): void {
   reply.integer(entry.time);
   reply.integer(entry.usec);
   writeTexts(entry.args, reply);
-  reply.bulkText(entry.client);
-  reply.bulkText(entry.clientName);
+  reply.bulkText(entry.client.address);
+  reply.bulkText(entry.client.name);
 }
 
 const commands = container(
