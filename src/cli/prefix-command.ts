@@ -68,10 +68,7 @@ export function addPrefixCommand(program: Command): void {
 async function run(prefix: Buffer, action: PrefixAction, flags: PrefixFlags): Promise<void> {
   // Connect only after the prompt, because the server may close a connection that is idle.
   let client: RespClient;
-  const sendAll: SendAll = (commands) =>
-    Promise.all(
-      commands.map(async (args) => valueOrThrow(valueFrom(await client.send(args), true))),
-    );
+  const sendAll = sendAllTo(() => client);
   const steps = prefixSteps(sendAll, flags.db, prefix, action, flags.cursor);
   const which = `all keys in database ${flags.db} that start with ${quoted(prefix)}`;
   const effect =
@@ -127,7 +124,16 @@ function textOf({ keys, bytes }: PrefixProgress, { name }: PrefixAction): string
   return name === "delete" ? `${many} deleted` : many;
 }
 
-function readDatabase(text: string): number {
+/** Adapts a connection, which may be opened later, for the recipes. */
+export function sendAllTo(client: () => RespClient): SendAll {
+  return (commands) =>
+    Promise.all(
+      commands.map(async (args) => valueOrThrow(valueFrom(await client().send(args), true))),
+    );
+}
+
+/** Parses the value of `--db`. */
+export function readDatabase(text: string): number {
   if (!/^\d+$/.test(text)) throw new InvalidArgumentError("Expected a database number, such as 0.");
   return Number(text);
 }

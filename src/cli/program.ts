@@ -22,6 +22,7 @@ const subcommands = new Map<string, () => Promise<(program: Command) => void>>([
   ["dev", async () => (await import("./dev-command.ts")).addDevCommand],
   ["cli", async () => (await import("./console/cli-command.ts")).addCliCommand],
   ["prefix", async () => (await import("./prefix-command.ts")).addPrefixCommand],
+  ["memory", async () => (await import("./memory-command.ts")).addMemoryCommand],
   ["config", async () => (await import("./data-commands.ts")).dataSubcommands.config],
   ["import", async () => (await import("./import-command.ts")).addImportCommand],
   ["export", async () => (await import("./data-commands.ts")).dataSubcommands.export],

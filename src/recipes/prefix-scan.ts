@@ -64,6 +64,11 @@ export function changesKeys({ name }: PrefixAction): boolean {
   return name === "delete" || name === "expire";
 }
 
+/** Returns the glob pattern that matches the keys with a prefix. */
+export function patternOf(prefix: Buffer): Buffer {
+  return Buffer.from(`${escapeGlob(prefix.toString("latin1"))}*`, "latin1");
+}
+
 async function* scanSteps(
   sendAll: SendAll,
   database: number,
@@ -71,7 +76,7 @@ async function* scanSteps(
   action: PrefixAction,
   from: string,
 ): AsyncGenerator<PrefixProgress, void, undefined> {
-  const pattern = Buffer.from(`${escapeGlob(prefix.toString("latin1"))}*`, "latin1");
+  const pattern = patternOf(prefix);
   const markers = new Markers(sendAll, database, prefix, action);
   let [keys, bytes] = [0, 0];
   for (let cursor: string | null = from; cursor !== null;) {

@@ -378,9 +378,10 @@ export interface Keyspace {
   /**
    * Returns the memory size of a key's record and, for a large collection, of its pages. The pages
    * are estimated from `samples` (at least 1) evenly spaced children per node, or counted exactly
-   * with `Infinity`. This takes O(samples) for each level of the tree.
+   * with `Infinity`. This takes O(samples) for each level of the tree. With `countsCold`, a value
+   * on disk counts in its packed form.
    */
-  bytesOfKey(ref: Ref, samples: number): number;
+  bytesOfKey(ref: Ref, samples: number, countsCold?: boolean): number;
 
   /** Returns the version of the last removal in a slot. `WATCH` uses it for missing keys. */
   lastRemovalIndex(slot: number): number;

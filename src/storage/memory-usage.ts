@@ -5,7 +5,7 @@ import { SHARED_UNITS_MAX } from "./records/record.ts";
 import { bufferBytes, UNIT_BYTES } from "./records/segments.ts";
 import type { KeyspaceStore } from "./store.ts";
 import { CHILD_REF, CHILD_WORDS } from "./collections/tree-nodes.ts";
-import { eachRoot, entriesBytes } from "./collections/tree-roots.ts";
+import { eachRoot, entriesBytes, plainValueBytes } from "./collections/tree-roots.ts";
 
 /** The size of a hash table entry, including its share of the table's gaps. */
 const TABLE_ENTRY_BYTES = 10;
@@ -23,13 +23,21 @@ export function footprintOf({ arena }: KeyspaceStore, ref: Ref): number {
  *
  * @param samples The maximum number of evenly spaced children to measure per node. The other
  *   children are assumed to have the average size. `Infinity` measures all of them.
+ * @param countsCold Whether a value on disk counts, in its packed form.
  */
-export function bytesOfKey(store: KeyspaceStore, ref: Ref, samples: number): number {
+export function bytesOfKey(
+  store: KeyspaceStore,
+  ref: Ref,
+  samples: number,
+  countsCold: boolean,
+): number {
   const { arena } = store;
-  const units = recordUnits(arena.hasTimeField(ref), arena.keyLength(ref), arena.valueLength(ref));
+  const isCold = countsCold && arena.isCold(ref);
+  const valueBytes = isCold ? plainValueBytes(arena, ref) : arena.valueLength(ref);
+  const units = recordUnits(arena.hasTimeField(ref), arena.keyLength(ref), valueBytes);
   // Computed from the lengths, so that the result is the same on all nodes.
   let bytes = units > SHARED_UNITS_MAX ? bufferBytes(units * UNIT_BYTES) : units * UNIT_BYTES;
-  if (!arena.isTree(ref)) return bytes;
+  if (isCold || !arena.isTree(ref)) return bytes;
   eachRoot(arena, ref, (root, height) => {
     bytes += treeBytes(store, root, height, samples);
   });

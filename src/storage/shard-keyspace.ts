@@ -546,8 +546,8 @@ export class ShardKeyspace extends ValuePools implements Keyspace {
     return visitExpired(this.store, limit, visit);
   }
 
-  bytesOfKey(ref: Ref, samples: number): number {
-    return bytesOfKey(this.store, ref, samples);
+  bytesOfKey(ref: Ref, samples: number, countsCold = false): number {
+    return bytesOfKey(this.store, ref, samples, countsCold);
   }
 
   begin(): void {

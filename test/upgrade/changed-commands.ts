@@ -137,6 +137,7 @@ export const CHANGED_COMMANDS: Readonly<Record<string, readonly ChangedCommand[]
     },
   ],
   scanWithType: [{ run: "SCAN 0 MATCH none COUNT 100000 WITHTYPE" }],
+  scanWithUsage: [{ run: "SCAN 0 MATCH none COUNT 100000 WITHUSAGE" }],
   replacedDestinations: [
     { setup: "SADD @a x; SADD @to y; WATCH @w; SUNIONSTORE @to @a; MULTI; SET @done 1; EXEC" },
   ],

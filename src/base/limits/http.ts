@@ -15,7 +15,9 @@ export type HttpLimit =
   | "analysisKeysMax"
   | "analysisStepKeys"
   | "analysisMsMax"
-  | "analysisBytesMax"
+  | "analysisScanKeysMax"
+  | "analysisLargestKeys"
+  | "analysisGroupsMax"
   | "analysisPrefixesMax"
   | "analysisPrefixBytesMax"
   | "analysisSessions"
@@ -88,30 +90,42 @@ export const httpLimits: Record<HttpLimit, Limit> = {
     description: "Cluster events of one kind that a node keeps in memory.",
     whenExceeded: "The oldest event of that kind is dropped.",
   },
+  analysisScanKeysMax: {
+    value: 5_000_000,
+    unit: "number",
+    description: "Size of a database of which a memory analysis measures every key by default.",
+    whenExceeded: "It measures a sample, unless it has a prefix or is a full scan.",
+  },
   analysisKeysMax: {
     value: 10_000,
     unit: "number",
-    description: "Size of the sample that a memory analysis may request.",
-    whenExceeded: "The request fails with status 400.",
+    description: "Size of the sample of a memory analysis.",
+    whenExceeded: "A request for a larger one fails with status 400.",
   },
   analysisStepKeys: {
     value: 32,
     unit: "number",
-    description: "Keys that a memory analysis measures, or slots that it samples, in one step.",
+    description: "Slots that a memory analysis samples in one step, and keys of each.",
     whenExceeded: "Other clients run before the next step.",
     isInternal: true,
   },
   analysisMsMax: {
     value: 20_000,
     unit: "ms",
-    description: "Duration of a memory analysis, of which half is for finding keys.",
+    description: "Duration of a memory analysis, unless it is a full scan.",
     whenExceeded: "The estimate uses the keys so far, and has `isTruncated` set.",
   },
-  analysisBytesMax: {
-    value: 64 * 1024 * 1024,
-    unit: "bytes",
-    description: "Size of the key names, or of the values on disk, in a memory analysis.",
-    whenExceeded: "The estimate uses the keys so far, and has `isTruncated` set.",
+  analysisLargestKeys: {
+    value: 50,
+    unit: "number",
+    description: "Keys that a memory analysis lists.",
+    whenExceeded: "The smaller ones count only in their groups.",
+  },
+  analysisGroupsMax: {
+    value: 4_096,
+    unit: "number",
+    description: "Prefixes that a memory analysis sums at the same time.",
+    whenExceeded: "The smaller half counts as other keys, and `prefixErrorBytes` bounds the error.",
   },
   analysisPrefixesMax: {
     value: 50,

@@ -88,7 +88,7 @@ function replyForKey(
 }
 
 /** The default of SAMPLES: how many children of an inner tree page are examined. */
-const SAMPLES = 5;
+export const USAGE_SAMPLES = 5;
 const OPTIONS_AT = 3;
 
 export const memoryUsageCommand: DataCommand = defineCommand("generic", {
@@ -107,7 +107,7 @@ export const memoryUsageCommand: DataCommand = defineCommand("generic", {
 });
 
 function memoryUsage(context: CommandContext, args: Args, reply: ReplyWriter): void {
-  let samples = SAMPLES;
+  let samples = USAGE_SAMPLES;
   for (let at = OPTIONS_AT; at < args.count; at++) {
     if (!args.is(at, "SAMPLES") || at + 1 === args.count) {
       reply.error(SYNTAX_ERROR);

@@ -62,6 +62,18 @@ describe("SCAN", () => {
     expect(tester.run("scan", 0, "WITHTYPE", "COUNT", "x")).toEqual(error);
   });
 
+  test("WITHUSAGE follows each key with its type, size and TTL, from its feature level on", () => {
+    tester.run("rpush", "list", "v");
+    tester.run("set", "text", "v", "px", 5000);
+    for (const key of ["list", "text"]) {
+      const replies = [tester.run("memory", "usage", key), tester.run("pttl", key)];
+      const usage = `${key === "list" ? "list" : "string"} ${replies.join(" ")}`;
+      expect(scanAll("MATCH", key, "WITHUSAGE", "WITHTYPE").keys).toEqual([key, usage]);
+    }
+    tester.context.semantics = SEMANTICS_OF.scanWithType;
+    expect(tester.run("scan", 0, "WITHUSAGE")).toEqual(tester.run("scan", 0, "OTHER"));
+  });
+
   test("needs several calls even if all keys are in one slot", () => {
     const keys = fill(500, "{tag}");
     const walk = scanAll("COUNT", 10);

@@ -1,6 +1,12 @@
 // The commands that iterate over a database: SCAN and KEYS.
 import { SLOT_COUNT } from "../../base/slot.ts";
-import type { Keyspace, KeySpan, Ref, ScanPosition } from "../../storage/keyspace.ts";
+import {
+  type Keyspace,
+  type KeySpan,
+  NO_EXPIRY,
+  type Ref,
+  type ScanPosition,
+} from "../../storage/keyspace.ts";
 import { ALL_SLOTS_TXN_LOCK } from "../../storage/ownership.ts";
 import type { Args } from "../../resp/args.ts";
 import type { ReplyWriter } from "../../resp/reply-writer.ts";
@@ -10,8 +16,14 @@ import { defineCommands } from "../define.ts";
 import { BAD_CURSOR, NOT_AN_INTEGER, SYNTAX_ERROR } from "../errors.ts";
 import { globMatches, isMatchAll } from "../glob.ts";
 import { SCAN_WORK_MAX, longKeys, patternWorkOf } from "../long-reads.ts";
-import { commandSupports, entrySupports, LATEST_SEMANTICS } from "../../base/features.ts";
+import {
+  commandSupports,
+  entrySupports,
+  LATEST_SEMANTICS,
+  UPGRADE_REQUIRED,
+} from "../../base/features.ts";
 import { TYPE_NAMES } from "./keys.ts";
+import { USAGE_SAMPLES } from "./object.ts";
 import { HASH_RANGE, decodeScanCursor } from "../../base/scan-cursor.ts";
 
 const DEFAULT_COUNT = 10;
@@ -54,7 +66,9 @@ export const scanCommands: readonly DataCommand[] = defineCommands("generic", [
     tips: ["nondeterministic_output", "request_policy:special"],
     summary:
       "Iterates over the selected database with a cursor, returning one batch of keys per call.",
-    syntax: "cursor:integer [MATCH pattern:pattern] [COUNT count:integer] [TYPE type] [WITHTYPE]",
+    syntax:
+      "cursor:integer [MATCH pattern:pattern] [COUNT count:integer] [TYPE type] [WITHTYPE] " +
+      "[WITHUSAGE]",
     since: "2.8.0",
     complexity: "O(1) per call with the default COUNT, O(N) for a full iteration",
     crossShard: "scansKeys",
@@ -73,6 +87,8 @@ class KeyWalk {
   type = ANY_TYPE;
   /** Whether the reply has each key's type after its name. */
   withType = false;
+  /** Whether the same string continues with the key's size and TTL. */
+  withUsage = false;
   /** The index of the pattern argument, or 0 if there is none. */
   patternIndex = 0;
   #args: Args | null = null;
@@ -93,7 +109,7 @@ class KeyWalk {
     this.budget = budget;
     this.found = 0;
     this.type = ANY_TYPE;
-    this.withType = false;
+    this.withType = this.withUsage = false;
     this.patternIndex = 0;
   }
 
@@ -112,12 +128,14 @@ class KeyWalk {
   }
 
   /** Replies with the keys that were found, and releases the list if it has grown large. */
-  replyKeys(keyspace: Keyspace, reply: ReplyWriter): void {
+  replyKeys({ keyspace, nowMs }: CommandContext, reply: ReplyWriter): void {
     reply.array(this.withType ? 2 * this.found : this.found);
     for (let index = 0; index < this.found; index++) {
       const ref = this.refs[index]!;
       replyKey(keyspace, ref, reply);
-      if (this.withType) reply.bulkText(TYPE_NAMES[keyspace.typeOf(ref)]!);
+      if (!this.withType) continue;
+      const type = TYPE_NAMES[keyspace.typeOf(ref)]!;
+      reply.bulkText(this.withUsage ? `${type} ${usageOf(keyspace, ref, nowMs)}` : type);
     }
     if (this.refs.length > REFS_KEPT_MAX) this.refs = new Uint32Array(64);
   }
@@ -147,12 +165,19 @@ class KeyWalk {
 
 const walk: KeyWalk = new KeyWalk();
 
+/** Returns what `MEMORY USAGE` and `PTTL` would, but does not load a value that is on disk. */
+function usageOf(keyspace: Keyspace, ref: Ref, nowMs: number): string {
+  const atMs = keyspace.expireAtOf(ref);
+  const ttlMs = atMs === NO_EXPIRY ? -1 : Math.max(0, atMs - nowMs);
+  return `${keyspace.bytesOfKey(ref, USAGE_SAMPLES, true)} ${ttlMs}`;
+}
+
 /** Runs `KEYS` with the pattern in argument 1. */
 export function keys(context: CommandContext, args: Args, reply: ReplyWriter): void {
   walk.reset(0, 0, Infinity);
   walk.setPattern(args, 1);
   walk.run(context, args);
-  walk.replyKeys(context.keyspace, reply);
+  walk.replyKeys(context, reply);
 }
 
 /**
@@ -185,7 +210,7 @@ export function scanBudgetOf(
   return error ?? { budget: walk.budget, costOf: walk.patternIndex === 0 ? () => 1 : matchCostOf };
 }
 
-/** Whether a `SCAN` call is valid and has the option `WITHTYPE`. */
+/** Whether a `SCAN` call is valid and has a string after each key, which starts with its type. */
 export function isScanWithType(args: Args): boolean {
   return beginScan(args) === undefined && walk.withType;
 }
@@ -202,12 +227,15 @@ function spanOf(args: Args): KeySpan | null {
 }
 
 /**
- * `WITHTYPE` stays a syntax error while a member may run an earlier release. That member would
+ * A new option is rejected while a member may run an earlier release. That member would
  * store a different reply for an entry, and would take types for keys when it merges pages.
  */
-function supportsWithType({ index, semantics, cluster }: CommandContext): boolean {
+function supports(
+  { index, semantics, cluster }: CommandContext,
+  option: "scanWithType" | "scanWithUsage",
+): boolean {
   const version = index > 0 ? semantics : (cluster?.semantics ?? LATEST_SEMANTICS);
-  return entrySupports(version, "scanWithType");
+  return entrySupports(version, option);
 }
 
 /** In log entries of release 0.1.0, a cursor has only digits. COMPAT(data 0.1.0) */
@@ -218,11 +246,10 @@ export function isLegacyBadCursor(context: CommandContext, args: Args, index: nu
 function scan(context: CommandContext, args: Args, reply: ReplyWriter): void {
   const error = isLegacyBadCursor(context, args, 1)
     ? BAD_CURSOR
-    : beginScan(args, supportsWithType(context));
-  if (error !== undefined) {
-    reply.error(error);
-    return;
-  }
+    : beginScan(args, supports(context, "scanWithType"));
+  if (error !== undefined) return reply.error(error);
+  if (walk.withUsage && !supports(context, "scanWithUsage"))
+    return reply.error(context.index > 0 ? SYNTAX_ERROR : UPGRADE_REQUIRED);
   const { position } = walk;
   const { ownership } = context.keyspace;
   // A page ends before a locked slot, so that the slot gate need only check the cursor's slot. A
@@ -233,7 +260,7 @@ function scan(context: CommandContext, args: Args, reply: ReplyWriter): void {
   const ended = position.slot >= SLOT_COUNT;
   reply.array(2);
   reply.bulkText(ended ? "0" : String(position.slot * HASH_RANGE + position.hash));
-  walk.replyKeys(context.keyspace, reply);
+  walk.replyKeys(context, reply);
 }
 
 /**
@@ -242,8 +269,10 @@ function scan(context: CommandContext, args: Args, reply: ReplyWriter): void {
  */
 function parseScanOptions(args: Args, allowsWithType: boolean): string | undefined {
   for (let index = 2; index < args.count; index++) {
-    if (allowsWithType && args.is(index, "WITHTYPE")) {
+    const isUsage = args.is(index, "WITHUSAGE");
+    if (allowsWithType && (isUsage || args.is(index, "WITHTYPE"))) {
       walk.withType = true;
+      walk.withUsage ||= isUsage;
       continue;
     }
     if (index + 1 === args.count) return SYNTAX_ERROR;

@@ -1,11 +1,11 @@
-// The endpoint for the sampled memory analysis.
+// The endpoint for the memory analysis.
 import * as z from "zod";
 import { limits } from "../../base/limits/limits.ts";
 import { type AnalysisLink, analyzeMemory } from "../../recipes/memory-analysis/analyze-memory.ts";
-import { causeOf, type LocalClient } from "../../server/local-client.ts";
-import { bytesSchema, jsonBytes } from "../json-values.ts";
+import type { LocalClient } from "../../server/local-client.ts";
+import { bytesSchema } from "../json-values.ts";
 import { plainReply } from "../plain-reply.ts";
-import { Problem, throwIfError } from "../problem.ts";
+import { Problem } from "../problem.ts";
 import { type HttpCall, type HttpContext, type HttpRoute, route } from "../route.ts";
 import { inDedicatedSession } from "../run-command.ts";
 import { databaseSchema } from "./key-request.ts";
@@ -19,15 +19,16 @@ const usageSchema = z.object({
   sampledKeys: z.number().describe("The number of measured keys behind this estimate"),
 });
 
-/** GET /v1/memory, which estimates the size of groups of keys. */
+/** GET /v1/memory, which finds the largest keys and groups of keys. */
 export const memoryRoute: HttpRoute = route({
   method: "GET",
   path: "/v1/memory",
   group: "Keys",
-  summary: "Estimate memory usage by key prefix, type and expiry",
+  summary: "Find the largest keys, and the memory usage by key prefix, type and expiry",
   notes:
-    "Measures a sample of the keys of all shards, and omits those that the user may not " +
-    "access. A node runs one analysis at a time, and rejects another with status 429. See " +
+    "Measures the keys of all shards, or a sample if there are millions, and omits those that " +
+    "the user may not see. A node runs one analysis at a time, and rejects another with " +
+    "status 429. To cancel an analysis, close the connection. See " +
     "[Analyze memory](../operations/dashboard.md#analyze-memory).",
   query: z.object({
     db: databaseSchema,
@@ -36,17 +37,26 @@ export const memoryRoute: HttpRoute = route({
       .int()
       .min(100)
       .max(limits.analysisKeysMax)
-      .default(limits.analysisKeysMax)
-      .describe("The approximate size of the sample"),
+      .optional()
+      .describe(
+        "The size of a sample. It has no effect with `full` or `prefix`, or if a scan is cheaper",
+      ),
+    full: z.stringbool().default(false).describe("Measures every key, without a time limit"),
     prefix: z
       .string()
       .default("")
-      .describe("Groups only the sampled keys with this prefix, by their next segment"),
+      .describe("Measures only the keys with this prefix, and groups them by their next segment"),
     delimiter: z.string().min(1).default(":").describe("The text that ends a segment"),
   }),
   response: usageSchema.extend({
     isSampled: z.boolean().describe("False if every key was measured"),
-    isTruncated: z.boolean().describe("Whether a limit on time or bytes reduced the sample"),
+    isTruncated: z.boolean().describe("Whether the time limit ended the analysis"),
+    prefixErrorBytes: z
+      .number()
+      .describe("How much of a prefix may count as other keys, if there are very many prefixes"),
+    largestKeys: z
+      .array(z.object({ name: bytesSchema, type: z.string(), bytes: z.number() }))
+      .describe("The largest of the measured keys"),
     prefixes: z.array(
       usageSchema.extend({ name: bytesSchema.nullable().describe("Null for all other keys") }),
     ),
@@ -64,8 +74,7 @@ export const memoryRoute: HttpRoute = route({
     running.add(context.server);
     const others: LocalClient[] = [];
     try {
-      const analysis = await inDedicatedSession(call, query.db, async (client) => {
-        await requireType(call, client);
+      return await inDedicatedSession(call, query.db, async (client) => {
         // A session runs one cross-shard SCAN at a time, which would take a round trip per slot.
         const isSharded = context.server.node.report.shards().length > 1;
         for (let count = isSharded ? limits.analysisSessions : 1; count > 1; count--)
@@ -74,13 +83,6 @@ export const memoryRoute: HttpRoute = route({
         for (const each of clients) each.excludeFromLoad();
         return analyzeMemory(linkOf(call, clients), query);
       });
-      const prefixes = analysis.prefixes.map(({ name, keys, bytes, sampledKeys }) => ({
-        name: name && jsonBytes(name),
-        keys,
-        bytes,
-        sampledKeys,
-      }));
-      return { ...analysis, prefixes };
     } finally {
       running.delete(context.server);
       for (const client of others) client.close();
@@ -88,24 +90,11 @@ export const memoryRoute: HttpRoute = route({
   },
 });
 
-/** Without this check, a user who may not run TYPE would appear to have no keys. */
-async function requireType({ context, user }: HttpCall, client: LocalClient): Promise<void> {
-  const probe = ["TYPE", ""];
-  if (context.sessionPool.rejectionOf(user, probe) === null) return;
-  const reply = await client.call(...probe);
-  if (causeOf(reply)?.kind !== "keyRefused") throwIfError(reply);
-}
-
-function linkOf({ context, user }: HttpCall, clients: readonly LocalClient[]): AnalysisLink {
-  const { clock, scheduler, node } = context.server;
+function linkOf({ context }: HttpCall, clients: readonly LocalClient[]): AnalysisLink {
+  const { clock, scheduler } = context.server;
   const startMs = clock.monotonicMs();
   return {
-    get isOnDisk() {
-      return node.identity.engine === "disk" || context.cluster.node.heartbeats.hasPeersOnDisk;
-    },
     elapsedMs: () => clock.monotonicMs() - startMs,
-    // Sending the commands instead would fill the ACL log with denials.
-    mayAccess: (key) => context.sessionPool.rejectionOf(user, ["TYPE", key]) === null,
     sendAll: async (commands) => {
       // Local reads complete without the event loop, so let other clients run between the steps.
       await new Promise<void>((resolve) => {
