@@ -1,5 +1,5 @@
 // Turns the problems that the server reports into the dashboard's banners.
-import { capitalized } from "./format.ts";
+import { capitalized, formatTime } from "./format.ts";
 import { groupProblems, summaryWithPrefixes } from "../../src/server/report/health/problem-text.ts";
 import type { CrossShardPrefix, StateReport } from "../../src/server/report/types.ts";
 
@@ -13,14 +13,20 @@ export interface Alert {
   readonly tolerance: string | null;
 }
 
+/** The server writes the time of a backup in UTC, but the dashboard shows local times. */
+function inLocalTime(summary: string, atMs: number | undefined): string {
+  if (atMs === undefined) return summary;
+  return summary.replace(`up to ${new Date(atMs).toISOString()}`, `up to ${formatTime(atMs)}`);
+}
+
 /** Returns all alerts, the most severe first. */
 export function alertsOf(
-  { problems, tolerance, cluster }: StateReport,
+  { problems, tolerance, cluster, backups }: StateReport,
   prefixes: readonly CrossShardPrefix[] | null,
 ): Alert[] {
   return groupProblems(problems).map((problem, at) => {
     const { code, severity, nodes, remedy } = problem;
-    const summary = summaryWithPrefixes(problem, prefixes);
+    const summary = inLocalTime(summaryWithPrefixes(problem, prefixes), backups[0]?.timeMs);
     const node = cluster.nodes.find(({ id }) => id === nodes[0]);
     const title = node?.host
       ? summary.replace(`node ${node.id}`, (name) => `${name} (${node.host}:${node.port})`)

@@ -1,6 +1,7 @@
 // Tests how the dashboard presents the problems that a node reports.
 import { expect, test } from "vitest";
 import { alertsOf } from "../../dashboard/src/alerts.ts";
+import { formatTime } from "../../dashboard/src/format.ts";
 import type { StateReport } from "../../src/server/report/types.ts";
 
 test("banners have a level and an address, and combine nodes with the same problem", () => {
@@ -12,7 +13,7 @@ test("banners have a level and an address, and combine nodes with the same probl
   ].map(([code, severity, nodes, summary]) => ({ code, severity, nodes, summary, remedy: "Act" }));
   const nodes = [1, 2, 3].map((id) => ({ id, host: "db", port: 7000 + id }));
   const alerts = alertsOf(
-    { problems, tolerance: "1 down", cluster: { nodes } } as unknown as StateReport,
+    { problems, tolerance: "1 down", cluster: { nodes }, backups: [] } as unknown as StateReport,
     null,
   );
   expect(alerts.map(({ tolerance }) => tolerance)).toEqual(["1 down", null, null]);
@@ -21,4 +22,15 @@ test("banners have a level and an address, and combine nodes with the same probl
     "warning: Node 3 (db:7003) is down. Act.",
     "hint: No failover. Act.",
   ]);
+});
+
+test("a banner has the time of a backup as its table does, and leaves its location", () => {
+  const timeMs = Date.UTC(2027, 0, 2);
+  const utc = new Date(timeMs).toISOString();
+  const summary = `the latest backup is stale: up to ${utc} (2 d ago) in /backups/${utc}`;
+  const problems = [{ code: "backup-old", severity: "warning", nodes: [], summary, remedy: "Act" }];
+  const state = { problems, cluster: { nodes: [] }, backups: [{ timeMs }] };
+  expect(alertsOf(state as unknown as StateReport, null)[0]!.title).toBe(
+    `The latest backup is stale: up to ${formatTime(timeMs)} (2 d ago) in /backups/${utc}`,
+  );
 });

@@ -405,7 +405,7 @@ describe.skipIf(chromiumPath === undefined && !isRequired)("the dashboard", () =
     await button("Analyze").click();
     await button("shop:").click();
     await button("shop:cart:").waitFor();
-    await seen(/^About [\d.]+ KiB in 1 key$/);
+    await seen(/^[\d.]+ KiB in 1 key$/);
     expect(tab.problems).toEqual([]);
   });
 

@@ -2,7 +2,7 @@
 // the dialogs for resharding and splitting.
 import { useState } from "preact/hooks";
 import { requestJson } from "../api.ts";
-import { formatCount, pluralize, formatSize, formatDuration } from "../format.ts";
+import { formatCount, pluralize, formatSize, formatDuration, formatTime } from "../format.ts";
 
 import { Confirm } from "./dialog.tsx";
 import { type DryRunResult, DryRunPreview } from "./dry-run-preview.tsx";
@@ -67,7 +67,7 @@ function ShardRows({ movesFromMs, shards, leftMs }: ShardingReport) {
 }
 
 function waitText(movesFromMs: number | null): string {
-  const time = movesFromMs === null ? "soon" : `at ${new Date(movesFromMs).toLocaleTimeString()}`;
+  const time = movesFromMs === null ? "soon" : `at ${formatTime(movesFromMs)}`;
   return `Slot migration starts ${time}, because the cluster was in use before all nodes supported it.`;
 }
 

@@ -1,6 +1,20 @@
-// A simple table that can hide rows beyond a limit.
+// A simple table that can sort its rows, and hide those beyond a limit.
 import type { ComponentChildren } from "preact";
 import { useState } from "preact/hooks";
+
+/** The value by which a cell is sorted. Null is last in both directions. */
+type SortValue = string | number | null;
+
+interface Order {
+  readonly column: number;
+  readonly direction: "ascending" | "descending";
+}
+
+function compare(left: SortValue, right: SortValue, { direction }: Order): number {
+  if (left === right) return 0;
+  if (left === null || right === null) return left === null ? 1 : -1;
+  return left < right === (direction === "ascending") ? -1 : 1;
+}
 
 /** A column whose title starts with `#` is numeric. After `max` rows, a button shows the rest. */
 export function Table({
@@ -8,33 +22,58 @@ export function Table({
   rows,
   max = Infinity,
   hasCards = false,
+  sortValues,
 }: {
   columns: readonly string[];
   rows: readonly (readonly ComponentChildren[])[];
   max?: number;
   /** On a phone, shows each row as a card with labeled values, so that nothing is off screen. */
   hasCards?: boolean;
+  /** A value for each cell. With these, a click on a title sorts by its column. */
+  sortValues?: readonly (readonly SortValue[])[];
 }) {
   const [isExpanded, setExpanded] = useState(false);
   const classes = columns.map((column) => (column.startsWith("#") ? "number" : undefined));
+  const [order, setOrder] = useState<Order | null>(null);
+  const sortBy = (column: number): void => {
+    // Numbers start with the largest.
+    const isDescending =
+      order?.column === column ? order.direction === "ascending" : classes[column] === "number";
+    setOrder({ column, direction: isDescending ? "descending" : "ascending" });
+  };
+  const indexes = [...rows.keys()];
+  if (order !== null && sortValues !== undefined) {
+    const values = sortValues.map((row) => row[order.column] ?? null);
+    indexes.sort((left, right) => compare(values[left]!, values[right]!, order));
+  }
   const hidden = isExpanded ? 0 : Math.max(0, rows.length - max);
   return (
     <>
       <div class="scroll">
         <table class={hasCards ? "cards" : undefined}>
-          <thead>
+          <thead class={sortValues && "sortable"}>
             <tr>
               {columns.map((column, at) => (
-                <th key={at} class={classes[at]}>
-                  {column.replace("#", "")}
+                <th
+                  key={at}
+                  class={classes[at]}
+                  aria-sort={order?.column === at ? order.direction : undefined}
+                >
+                  {sortValues === undefined ? (
+                    column.replace("#", "")
+                  ) : (
+                    <button type="button" class="link" onClick={() => sortBy(at)}>
+                      {column.replace("#", "")}
+                    </button>
+                  )}
                 </th>
               ))}
             </tr>
           </thead>
           <tbody>
-            {rows.slice(0, rows.length - hidden).map((cells, rowIndex) => (
+            {indexes.slice(0, rows.length - hidden).map((rowIndex) => (
               <tr key={rowIndex}>
-                {cells.map((cell, at) => (
+                {rows[rowIndex]!.map((cell, at) => (
                   <td key={at} class={classes[at]} data-label={columns[at]!.replace("#", "")}>
                     {cell}
                   </td>

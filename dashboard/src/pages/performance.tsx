@@ -25,7 +25,6 @@ import { LatencyChart } from "../components/latency-chart.tsx";
 import { Empty, type Loaded } from "../components/states.tsx";
 import { Table } from "../components/table.tsx";
 import { Text } from "../components/text.tsx";
-import { runWithToast } from "../components/toast.tsx";
 import { navigate, route } from "../router.ts";
 import type { CommandCounts } from "../../../src/server/report/types.ts";
 
@@ -47,14 +46,13 @@ interface NodeSelection {
 /** Shows the performance panels for the node in the URL, or for all nodes. */
 export function Performance() {
   const node = route.value.parameters.get("node") ?? "";
-  // The `key` props reset the panels, so that the previous node's data is not shown for this node.
   return (
     <div class="stack">
       <NodeSelector node={node} />
-      <Latency key={`latency ${node}`} node={node} />
-      <HotKeys key={`keys ${node}`} node={node} />
-      <SlowLog key={`slow ${node}`} node={node} />
-      <Clients key={`clients ${node}`} node={node} />
+      <Latency node={node} />
+      <HotKeys node={node} />
+      <SlowLog node={node} />
+      <Clients key={node} node={node} />
     </div>
   );
 }
@@ -170,26 +168,33 @@ const COMMAND_COLUMNS = [
   "#p99.9",
 ];
 
+function countsOf({ calls, failedCalls, timedCalls }: Command): number[] {
+  return [calls, failedCalls, timedCalls];
+}
+
+function timesOf({ usec, timedCalls, p50, p99, p999 }: Command): (number | null)[] {
+  return [timedCalls === 0 ? null : usec / timedCalls, p50, p99, p999];
+}
+
 function Commands({ loaded }: { loaded: Loaded<CommandsResponse & Coverage> }) {
   const note = "execution time since startup; fast commands are sampled";
   return (
     <GatheredPanel title="Commands" note={note} loaded={loaded}>
       {({ commands }) => (
         <Table
-          max={12}
           hasCards
           columns={COMMAND_COLUMNS}
+          sortValues={commands.map((command) => [
+            command.name,
+            ...countsOf(command),
+            ...timesOf(command),
+          ])}
           rows={commands.map((command) => [
             <b key="name" class="code">
               {command.name.replace("|", " ")}
             </b>,
-            formatCount(command.calls),
-            formatCount(command.failedCalls),
-            formatCount(command.timedCalls),
-            timeOf(command.timedCalls === 0 ? null : command.usec / command.timedCalls),
-            timeOf(command.p50),
-            timeOf(command.p99),
-            timeOf(command.p999),
+            ...countsOf(command).map(formatCount),
+            ...timesOf(command).map(timeOf),
           ])}
         />
       )}
@@ -241,6 +246,15 @@ interface SlowEntry {
   readonly usec: number;
   readonly command: readonly unknown[];
   readonly client: string;
+  readonly name: Bytes;
+}
+
+function ClientLabel({ address, name }: { address: string | undefined; name: Bytes | undefined }) {
+  return (
+    <span class="code">
+      {address} {Boolean(name) && <Text value={name} max={TEXT_MAX} />}
+    </span>
+  );
 }
 
 /** The commands that the dashboard sends. On an overloaded host, they can fill the slow log. */
@@ -248,7 +262,7 @@ const MONITORING =
   /^(HOTKEYS GET|COMMAND (DOCS|LIST)|CLUSTER INFO|SLOWLOG GET|CLIENT LIST|INFO)\b/i;
 
 function SlowLog({ node }: NodeSelection) {
-  const loaded = useGathered<{ entries: readonly SlowEntry[] }>("slowlog", node);
+  const loaded = useGathered<{ entries: readonly SlowEntry[] }>("slowlog", node, { limit: "1000" });
   const [showsAll, setShowsAll] = useState(false);
   const all = loaded.data?.entries ?? [];
   const others = all.filter(({ command }) => !MONITORING.test(command.map(toText).join(" ")));
@@ -285,9 +299,7 @@ function SlowLog({ node }: NodeSelection) {
               <span key="command" class="code">
                 <Text value={entry.command.map(toText).join(" ")} max={TEXT_MAX} />
               </span>,
-              <span key="client" class="code">
-                {entry.client}
-              </span>,
+              <ClientLabel key="client" address={entry.client} name={entry.name} />,
             ])}
           />
         )
@@ -320,9 +332,11 @@ function Clients({ node }: NodeSelection) {
               hasCards
               columns={["Client", "Node", "User", "Last command", "#Connected", "#Idle", ""]}
               rows={clients.slice(0, wanted).map((client) => [
-                <span key="client" class="code">
-                  <Text value={client.fields["name"] || client.fields["addr"]} max={TEXT_MAX} />
-                </span>,
+                <ClientLabel
+                  key="client"
+                  address={client.fields["addr"]}
+                  name={client.fields["name"]}
+                />,
                 nodeName(client.node),
                 client.fields["user"],
                 client.fields["cmd"]?.replace("|", " "),
@@ -348,16 +362,16 @@ function Clients({ node }: NodeSelection) {
           onClose={() => setChosen(null)}
           run={async () => {
             const path = `/v1/cluster/clients/${chosen.fields["id"]}?node=${chosen.node}`;
-            const succeeded = await runWithToast("Client disconnected", () =>
-              requestJson("DELETE", path),
-            );
-            loaded.reload();
-            return succeeded;
+            await requestJson("DELETE", path).finally(loaded.reload);
+            return `Disconnected ${chosen.fields["addr"]}`;
           }}
         >
           <p>
-            The connection from <b class="code">{chosen.fields["addr"]}</b> will be closed. The
-            client can reconnect immediately.
+            The connection from{" "}
+            <b>
+              <ClientLabel address={chosen.fields["addr"]} name={chosen.fields["name"]} />
+            </b>{" "}
+            to node {nodeName(chosen.node)} will be closed. The client can reconnect immediately.
           </p>
         </Confirm>
       )}

@@ -1,15 +1,15 @@
 // The Queues page: the job counts of each queue, and the jobs in each state, with actions for
 // failed jobs.
 import type { ComponentChildren } from "preact";
-import { useState } from "preact/hooks";
+import { useEffect, useRef, useState } from "preact/hooks";
 import { requestJson } from "../api.ts";
 import { toDisplayText } from "../bytes.ts";
 import { formatTime, formatCount, pluralize, formatDuration } from "../format.ts";
+import { useAction } from "../components/action.ts";
 import { Confirm } from "../components/dialog.tsx";
-import { Empty, LoadedView, useLoaded } from "../components/states.tsx";
+import { Empty, type Loaded, LoadedView, useLoaded } from "../components/states.tsx";
 import { Table } from "../components/table.tsx";
 import { Text } from "../components/text.tsx";
-import { runWithToast } from "../components/toast.tsx";
 import { navigate, linkTo, route } from "../router.ts";
 
 const STATES = {
@@ -48,15 +48,30 @@ interface JobFilter {
   readonly state: State;
 }
 
+interface JobPage {
+  readonly jobs: readonly JobRow[];
+  readonly next: string | null;
+}
+
+const VERBS = ["Retry", "Remove"] as const;
+
+interface JobAction {
+  readonly verb: (typeof VERBS)[number];
+  /** Null selects all failed jobs. */
+  readonly job: JobRow | null;
+}
+
 const ALL_STATES = Object.keys(STATES) as State[];
 const POLL_MS = 2000;
 const PAGE = 50;
 const TEXT_MAX = 120;
+const LINES_MAX = 3;
 const DATABASES = 16;
 
 const pathOf = (queue: string): string => `/v1/queues/${encodeURIComponent(queue)}`;
 
-const queryOf = (scope: Scope): string => new URLSearchParams(scope).toString();
+const queryOf = (parameters: Record<string, string>): string =>
+  new URLSearchParams(parameters).toString();
 
 async function loadQueues(scope: Scope): Promise<QueueSummary[]> {
   const all: QueueSummary[] = [];
@@ -112,7 +127,7 @@ export function Queues() {
         <Jobs
           key={`${queryOf(scope)} ${state} ${queue}`}
           filter={{ scope, queue, state }}
-          onChange={loaded.reload}
+          queues={loaded}
         />
       )}
     </div>
@@ -125,6 +140,7 @@ function QueueTable(props: {
   onChange: () => void;
 }) {
   const { scope, queues, onChange } = props;
+  const { isBusy, run } = useAction();
   if (queues.length === 0) {
     return (
       <Empty title="No queues">
@@ -134,11 +150,10 @@ function QueueTable(props: {
       </Empty>
     );
   }
-  const toggle = async ({ name, isPaused }: QueueSummary): Promise<void> => {
-    await runWithToast(isPaused ? `Resumed ${name}` : `Paused ${name}`, () =>
-      requestJson("PATCH", `${pathOf(name)}?${queryOf(scope)}`, { isPaused: !isPaused }),
-    );
+  const toggle = async ({ name, isPaused }: QueueSummary): Promise<string> => {
+    await requestJson("PATCH", `${pathOf(name)}?${queryOf(scope)}`, { isPaused: !isPaused });
     onChange();
+    return `${isPaused ? "Resumed" : "Paused"} ${toDisplayText(name)}`;
   };
   // oxlint-disable-next-line no-map-spread -- cells of a row
   const rows = queues.map((each) => [
@@ -165,7 +180,13 @@ function QueueTable(props: {
         {formatCount(each[state])}
       </a>
     )),
-    <button key="pause" type="button" class="quiet" onClick={() => void toggle(each)}>
+    <button
+      key="pause"
+      type="button"
+      class="quiet"
+      disabled={isBusy}
+      onClick={() => void run(() => toggle(each))}
+    >
       {each.isPaused ? "Resume" : "Pause"}
     </button>,
   ]);
@@ -173,97 +194,194 @@ function QueueTable(props: {
   return <Table hasCards columns={columns} rows={rows} />;
 }
 
-function Jobs({ filter, onChange }: { filter: JobFilter; onChange: () => void }) {
+async function loadJobs(
+  { scope, queue, state }: JobFilter,
+  after: string | null,
+): Promise<JobPage> {
+  // One more job shows whether there is a next page.
+  const query = queryOf({
+    ...scope,
+    state,
+    limit: `${PAGE + 1}`,
+    ...(after !== null && { after }),
+  });
+  const { jobs, next } = await requestJson<JobPage>("GET", `${pathOf(queue)}/jobs?${query}`);
+  return jobs.length > PAGE
+    ? { jobs: jobs.slice(0, PAGE), next: jobs[PAGE - 1]!.id }
+    : { jobs, next };
+}
+
+/** Retries or removes failed jobs, and says how many the server found. */
+async function applyTo({ scope, queue }: JobFilter, { verb, job }: JobAction): Promise<string> {
+  const path = `${pathOf(queue)}/failed/${verb.toLowerCase()}?${queryOf(scope)}`;
+  const { count } = await requestJson<{ count: number }>("POST", path, {
+    ids: job === null ? "all" : [job.id],
+  });
+  const done = verb === "Retry" ? "Queued" : "Removed";
+  if (count === 0) {
+    const gone =
+      job === null
+        ? "There are no failed jobs any more"
+        : `Job ${job.originalId} is gone from the failed jobs`;
+    throw new Error(`${gone}, so nothing was ${done.toLowerCase()}.`);
+  }
+  const what = job === null ? pluralize(count, "job") : `job ${job.originalId}`;
+  return verb === "Retry" ? `${done} ${what} for retry` : `${done} ${what}`;
+}
+
+function Jobs({ filter, queues }: { filter: JobFilter; queues: Loaded<QueueSummary[]> }) {
   const { scope, queue, state } = filter;
-  const [after, setAfter] = useState<string | null>(null);
-  const [removed, setRemoved] = useState<JobSelection | null>(null);
-  const page = `limit=${PAGE}${after === null ? "" : `&after=${after}`}`;
-  const query = `${queryOf(scope)}&state=${state}&${page}`;
-  const load = (): Promise<{ jobs: JobRow[]; next: string | null }> =>
-    requestJson("GET", `${pathOf(queue)}/jobs?${query}`);
-  const loaded = useLoaded(load, [after], POLL_MS);
-  const applyToFailed = async (action: "retry" | "remove", ids: JobSelection): Promise<boolean> => {
-    const done = action === "retry" ? "Queued for retry" : "Removed";
-    const path = `${pathOf(queue)}/failed/${action}?${queryOf(scope)}`;
-    const succeeded = await runWithToast(done, () => requestJson("POST", path, { ids }));
-    loaded.reload();
-    onChange();
-    return succeeded;
+  const after = route.value.parameters.get("after");
+  const loaded = useLoaded(() => loadJobs(filter, after), [after], POLL_MS);
+  const { jobs = [], next = null } = loaded.data ?? {};
+  const pageAt = (id: string | null) => ({
+    ...scope,
+    queue,
+    state,
+    ...(id !== null && { after: id }),
+  });
+  const isPastEnd = after !== null && loaded.data?.jobs.length === 0;
+  useEffect(() => {
+    if (isPastEnd) location.replace(linkTo("queues", pageAt(null)));
+  }, [isPastEnd]);
+  const panel = useRef<HTMLElement>(null);
+  const isLaidOut = loaded.data !== null && queues.data !== null;
+  useEffect(() => void panel.current?.scrollIntoView({ block: "nearest" }), [isLaidOut]);
+  const [asked, setAsked] = useState<JobAction | null>(null);
+  const { isBusy, run } = useAction();
+  const apply = (action: JobAction): Promise<string> =>
+    applyTo(filter, action).finally(loaded.reload).finally(queues.reload);
+  const choose = (action: JobAction): void => {
+    if (action.verb === "Retry" && action.job !== null) void run(() => apply(action));
+    else setAsked(action);
   };
-  const renderActions = (ids: JobSelection) => (
-    <JobActions
-      ids={ids}
-      onRetry={() => void applyToFailed("retry", ids)}
-      onRemove={() => setRemoved(ids)}
-    />
+  const renderActions = (job: JobRow | null) => (
+    <span key={job?.id} class="unbroken">
+      {VERBS.map((verb) => (
+        <button
+          key={verb}
+          type="button"
+          class="quiet"
+          disabled={isBusy}
+          onClick={() => choose({ verb, job })}
+        >
+          {job === null ? `${verb} all` : verb}
+        </button>
+      ))}
+    </span>
   );
-  const jobs = loaded.data?.jobs ?? [];
-  const next = loaded.data?.next ?? null;
   return (
-    <section class="panel" aria-label="Jobs">
+    <section ref={panel} class="panel jobs" aria-label="Jobs">
       <header>
         <h2>{STATES[state]} jobs</h2>
         <span class="note grow">
           in <Text value={queue} />, oldest first
         </span>
-        {state === "failed" && jobs.length > 0 && renderActions("all")}
+        {state === "failed" && jobs.length > 0 && renderActions(null)}
       </header>
       <LoadedView loaded={loaded}>
-        {() => <JobTable state={state} jobs={jobs} renderActions={renderActions} />}
+        {() => !isPastEnd && <JobTable state={state} jobs={jobs} renderActions={renderActions} />}
       </LoadedView>
-      {next !== null && (
-        <button type="button" class="more" onClick={() => setAfter(next)}>
-          Next page
-        </button>
-      )}
-      {after !== null && (
-        <button type="button" class="more" onClick={() => setAfter(null)}>
-          Back to the first page
-        </button>
-      )}
-      {removed !== null && (
+      {next !== null && <PageButton label="Next page" parameters={pageAt(next)} />}
+      {after !== null && <PageButton label="Back to the first page" parameters={pageAt(null)} />}
+      {asked !== null && (
         <Confirm
-          title={`Remove ${removed === "all" ? "all failed jobs" : pluralize(removed.length, "job")}?`}
-          confirmLabel="Remove"
-          onClose={() => setRemoved(null)}
-          run={() => applyToFailed("remove", removed)}
+          title={`${asked.verb} ${asked.job === null ? "all failed jobs" : "this job"}?`}
+          confirmLabel={asked.verb}
+          onClose={() => setAsked(null)}
+          run={() => apply(asked)}
         >
-          <p>Removed jobs cannot be retried. This cannot be undone.</p>
+          <Effect filter={filter} action={asked} queues={queues.data} />
         </Confirm>
       )}
     </section>
   );
 }
 
-type JobSelection = readonly string[] | "all";
-
-function JobActions(props: { ids: JobSelection; onRetry: () => void; onRemove: () => void }) {
-  const isAll = props.ids === "all";
+function PageButton({ label, parameters }: { label: string; parameters: Record<string, string> }) {
   return (
-    <span>
-      <button type="button" class="quiet" onClick={props.onRetry}>
-        {isAll ? "Retry all" : "Retry"}
-      </button>
-      <button type="button" class="quiet" onClick={props.onRemove}>
-        {isAll ? "Remove all" : "Remove"}
-      </button>
-    </span>
+    <button type="button" class="more" onClick={() => navigate("queues", parameters)}>
+      {label}
+    </button>
+  );
+}
+
+function Effect(props: { filter: JobFilter; action: JobAction; queues: QueueSummary[] | null }) {
+  const {
+    filter: { scope, queue },
+    action: { verb, job },
+    queues,
+  } = props;
+  const failed = queues?.find(({ name }) => name === queue)?.failed;
+  return (
+    <>
+      <p>
+        {job === null ? "Every failed job" : `Job ${job.originalId}`} of the queue{" "}
+        <b>
+          <Text value={queue} />
+        </b>{" "}
+        in database {scope.db}
+        {scope.prefix !== "" && (
+          <>
+            , with the key prefix{" "}
+            <b>
+              <Text value={scope.prefix} />
+            </b>
+            ,
+          </>
+        )}{" "}
+        {verb === "Retry" ? "will run again." : "will be removed. This cannot be undone."}
+      </p>
+      {job !== null && (
+        <p>
+          <code>
+            <Text value={job.text} max={TEXT_MAX} />
+          </code>
+        </p>
+      )}
+      {job === null && failed !== undefined && (
+        <p>The queue now has {pluralize(failed, "failed job")}.</p>
+      )}
+    </>
+  );
+}
+
+/** Shows an error with its line breaks. */
+function Lines({ text }: { text: string | null }) {
+  const [isExpanded, setExpanded] = useState(false);
+  if (text === null) return <>–</>;
+  const lines = text.trimEnd().replaceAll("\t", "    ").split(/\r?\n/);
+  const shown = isExpanded ? lines : lines.slice(0, LINES_MAX);
+  return (
+    <div class="lines">
+      {shown.map((line, at) => (
+        <div key={at}>
+          <Text value={line || " "} max={isExpanded ? Infinity : TEXT_MAX} />
+        </div>
+      ))}
+      {shown.length < lines.length && (
+        <button type="button" class="link" onClick={() => setExpanded(true)}>
+          … show all {formatCount(lines.length)} lines
+        </button>
+      )}
+    </div>
   );
 }
 
 function JobTable(props: {
   state: State;
   jobs: readonly JobRow[];
-  renderActions: (ids: JobSelection) => ComponentChildren;
+  renderActions: (job: JobRow) => ComponentChildren;
 }) {
   const { state, jobs, renderActions } = props;
   if (jobs.length === 0) return <Empty title={`No ${state} jobs`} />;
   const text = (value: string | null) =>
     value === null ? "–" : <Text value={value} max={TEXT_MAX} />;
+  const error = (job: JobRow) => <Lines key={job.id} text={job.reason} />;
   const columns: (readonly [string, (job: JobRow) => ComponentChildren])[] = [
     ["ID", (job) => <code class="unbroken">{job.originalId}</code>],
     [state === "failed" ? "Failed at" : "Due at", (job) => formatTime(job.atMs)],
-    ["Data", (job) => <code>{text(job.text)}</code>],
+    ["Data", (job) => <code key={job.id}>{text(job.text)}</code>],
   ];
   if (state !== "waiting" && state !== "delayed") columns.push(["#Attempts", (job) => job.tries]);
   if (state === "running") {
@@ -272,11 +390,11 @@ function JobTable(props: {
   if (state === "retrying") {
     columns.push(
       ["Next attempt", ({ nextAttemptAtMs: atMs }) => (atMs === null ? "–" : formatTime(atMs))],
-      ["Last error", (job) => text(job.reason)],
+      ["Last error", error],
     );
   }
   if (state === "failed") {
-    columns.push(["Error", (job) => text(job.reason)], ["#", (job) => renderActions([job.id])]);
+    columns.push(["Error", error], ["#", renderActions]);
   }
   const rows = jobs.map((job) => columns.map(([, cell]) => cell(job)));
   return <Table hasCards columns={columns.map(([title]) => title)} rows={rows} />;
