@@ -129,3 +129,18 @@ test("a retry gets the stored reply if its condition's key is in another shard",
     expect(await post()).toEqual(first);
   }
 });
+
+test("a preview changes nothing, and its digest makes a write depend on one reply", async () => {
+  const post = async (body: object): Promise<{ results: { value: unknown }[]; code?: string }> =>
+    (await send("/v1/transaction", { method: "POST", body: JSON.stringify(body) })).json();
+  const read = ["HGET", "h", "a"];
+  await post({ commands: [["HSET", "h", "a", "1"]] });
+  const { results } = await post({ preview: true, commands: [["HSET", "h", "b", "x"], read] });
+  expect(results.map(({ value }) => value)).toEqual([1, "1", expect.any(String)]);
+  expect((await post({ commands: [["HSET", "h", "b", "y"]] })).results[0]!.value).toBe(1);
+  const commands = [read, ["KV.EXPECT", results[2]!.value], ["HINCRBY", "h", "a", 1]];
+  expect((await post({ atomic: true, commands })).results[2]!.value).toBe(2);
+  expect((await post({ atomic: true, commands })).code).toBe("CONFLICT");
+  const conditional = { preview: true, if: [{ key: "h", version: null }], commands: [read] };
+  expect((await post(conditional)).code).toBe("ERR");
+});

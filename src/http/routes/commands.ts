@@ -15,6 +15,7 @@ import {
   type KeyRecord,
   oncePrefix,
   runConditionally,
+  runPreview,
   idempotencyTokenOf,
 } from "./key-request.ts";
 import { causeOf } from "../../server/local-client.ts";
@@ -119,7 +120,10 @@ const transaction = route({
     "not match, the status is 412 and nothing is written. By default, a command that fails " +
     "does not roll back the others. If `atomic` is true, the whole transaction is rolled " +
     "back and the request fails with that command's error. With `Idempotency-Key`, the " +
-    "transaction is applied only once, even if it is retried.",
+    "transaction is applied only once, even if it is retried. If `preview` is true, the " +
+    "transaction is always rolled back, as with `KV.PREVIEW`, and an extra result is the " +
+    "digest of the last reply. `KV.EXPECT` with that digest makes a later atomic transaction " +
+    "depend on one reply, such as a hash field, instead of on the version of the whole key.",
   query,
   headers: ["Idempotency-Key"],
   body: z.object({
@@ -128,6 +132,7 @@ const transaction = route({
       .max(limits.httpBatchCommandsMax)
       .default([]),
     atomic: z.boolean().default(false),
+    preview: z.boolean().default(false),
     commands,
   }),
   response: results,
@@ -135,7 +140,7 @@ const transaction = route({
     `-d '{"if": [{"key": "lock", "version": null}], ` +
     `"commands": [["SET", "lock", "me"], ["INCR", "locked"]]}' $URL/v1/transaction`,
   run: async (call) => {
-    const { if: conditions, atomic, commands: given } = call.body;
+    const { if: conditions, atomic, preview, commands: given } = call.body;
     const keys = conditions.map(({ key }) => argOf(key));
     const wanted = conditions.map(({ version }) => version && versionIn(version));
     const rejectionOf = (records: readonly (KeyRecord | null)[]): Problem | null =>
@@ -147,7 +152,11 @@ const transaction = route({
       if (commandKindOf(call, each) !== "other") continue;
       throw new Problem("ERR", `${String(each[0]).toUpperCase()} is not allowed in a transaction`);
     }
-    const replies = await runConditionally(call, call.query.db, keys, rejectionOf, args, atomic);
+    if (preview && (keys.length > 0 || idempotencyTokenOf(call) !== undefined))
+      throw new Problem("ERR", "`preview` cannot be combined with `if` or Idempotency-Key");
+    const replies = preview
+      ? await runPreview(call, call.query.db, args)
+      : await runConditionally(call, call.query.db, keys, rejectionOf, args, atomic);
     return { results: replies.map(jsonReply) };
   },
 });

@@ -148,6 +148,20 @@ export async function runTransaction(
   );
 }
 
+/**
+ * Runs commands in a transaction that is rolled back, and resolves with the replies of KV.PREVIEW.
+ * @throws Problem if a command fails.
+ */
+export async function runPreview(
+  call: HttpCall,
+  database: number,
+  commands: readonly HttpCommand[],
+): Promise<readonly ReplyValue[]> {
+  return inDedicatedSession(call, database, async (client) =>
+    itemsOf(await exec(call, client, commands, undefined, "preview")),
+  );
+}
+
 /** Returns the idempotency token in the `Idempotency-Key` header, if there is one. */
 export function idempotencyTokenOf({ request }: HttpCall): string | undefined {
   const token = request.headers["idempotency-key"];
@@ -168,13 +182,14 @@ async function exec(
   client: LocalClient,
   commands: readonly HttpCommand[],
   token: string | undefined,
-  isAtomic = false,
+  mode: "plain" | "atomic" | "preview" = "plain",
 ): Promise<ReplyValue> {
   for (const args of commands) requireWithinLimits(call, args);
   // Wait for the reply of MULTI, because the commands would run individually if it were rejected.
-  throwIfError(await client.send(isAtomic ? ["MULTI", "ATOMIC"] : ["MULTI"]));
+  throwIfError(await client.send(mode === "plain" ? ["MULTI"] : ["MULTI", "ATOMIC"]));
   const once = token === undefined ? [] : oncePrefix(token);
-  const replies = await client.callAll([...commands, [...once, "EXEC"]]);
+  const end = mode === "preview" ? "KV.PREVIEW" : "EXEC";
+  const replies = await client.callAll([...commands, [...once, end]]);
   const last = replies.at(-1)!;
   // Throw the first error, which is more informative than EXECABORT.
   if (last.kind === "error") for (const reply of replies) throwIfError(reply);
@@ -214,7 +229,7 @@ export async function runConditionally(
       // changed the keys itself. An empty transaction then returns that attempt's stored reply. If
       // there was no such attempt, it only uses up the token.
       const wanted = rejection === null ? commands : [];
-      const reply = await exec(call, client, wanted, token, isAtomic);
+      const reply = await exec(call, client, wanted, token, isAtomic ? "atomic" : "plain");
       // A null reply means that another client wrote a watched key, so check the condition again.
       if (reply.kind === "nil") continue;
       const results = itemsOf(reply);
