@@ -6,7 +6,7 @@ import { isBinary, toText, parseEscapes } from "./bytes.ts";
 /** The text for an input field, and the function that converts the edited text back. */
 export interface EditedText {
   readonly text: string;
-  /** An explanation of the escapes in the text, or null if there are none. */
+  /** An explanation of the escapes or line endings in the text, or null if it needs none. */
   readonly hint: string | null;
   readonly bytesOf: (text: string) => Bytes;
 }
@@ -20,7 +20,8 @@ export function editedText(value: unknown): EditedText {
   if (!text.includes("\r")) return { text, hint: null, bytesOf: (next) => next };
   const lines = text.split("\r\n");
   if (lines.every((line) => !/[\r\n]/.test(line))) {
-    return { text: lines.join("\n"), hint: null, bytesOf: (next) => next.replaceAll("\n", "\r\n") };
+    const hint = "Lines end with a carriage return and a line feed (CRLF).";
+    return { text: lines.join("\n"), hint, bytesOf: (next) => next.replaceAll("\n", "\r\n") };
   }
   const hint =
     "This value has mixed line endings. \\r is a carriage return, and \\\\ is a backslash.";
@@ -28,11 +29,7 @@ export function editedText(value: unknown): EditedText {
   return { text: escaped, hint, bytesOf: parseEscapes };
 }
 
-/** Like {@link editedText}, but for a single-line field, from which browsers remove line breaks. */
-export function editedLine(value: unknown): EditedText {
-  const text = toText(value);
-  if (isBinary(value) || !/[\r\n]/.test(text)) return editedText(value);
-  const hint = "\\n is a line feed, \\r is a carriage return, and \\\\ is a backslash.";
-  const escaped = text.replaceAll("\\", "\\\\").replaceAll("\r", "\\r").replaceAll("\n", "\\n");
-  return { text: escaped, hint, bytesOf: parseEscapes };
+/** Returns the value that a field's text stands for. */
+export function valueOf({ text, bytesOf }: EditedText): Bytes {
+  return bytesOf(text);
 }

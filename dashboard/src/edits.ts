@@ -1,9 +1,9 @@
-// Turns what was typed into an editor into commands that leave the rest of the key unchanged.
-import type { Bytes, Commands } from "./api.ts";
+// Turns what was typed into an editor into edits that leave the rest of the key unchanged.
+import type { Bytes } from "./api.ts";
 import { isSame, toDisplayText } from "./bytes.ts";
-import { editedLine, editedText } from "./edited-text.ts";
-import { expiryOf } from "./element-expiry.ts";
+import { expiryRead } from "./element-expiry.ts";
 import type { KeyType, Row } from "./key-types.ts";
+import { changed, type Edit } from "./update-key.ts";
 
 /** Longer values are shown truncated and cannot be edited. */
 export const EDITED_MAX = 256 * 1024;
@@ -14,61 +14,85 @@ export function readOnlyReason(text: string): string | null {
   return "This value is too long to edit, and only its beginning is shown. Download it to see all.";
 }
 
-/** Returns the commands that replace a string or a JSON document and keep the key's TTL. */
-export function valueEdit(
-  key: Bytes,
-  { type, value }: { readonly type: string; readonly value: unknown },
-  text: string,
-): Commands {
-  const bytes = editedText(value).bytesOf(text);
-  return [type === "string" ? ["SET", key, bytes, "KEEPTTL"] : ["JSON.SET", key, "$", bytes]];
+/** Replaces a string or a JSON document that is still `before`, and keeps the key's TTL. */
+export function valueEdit(key: Bytes, type: string, before: Bytes, after: Bytes): Edit {
+  const isString = type === "string";
+  return {
+    reads: [[isString ? "GET" : "JSON.GET", key]],
+    writes: ([current]) => {
+      if (!isSame(current as Bytes, before)) throw changed("this value");
+      return [isString ? ["SET", key, after, "KEEPTTL"] : ["JSON.SET", key, "$", after]];
+    },
+  };
 }
 
-/**
- * Returns the commands that replace an element and keep its TTL.
- * @param texts The edited text of each column.
- * @throws Error if the element no longer exists or its new name is taken.
- */
-export async function elementEdit(
-  db: number,
-  key: Bytes,
-  type: KeyType,
-  row: Row,
-  texts: readonly string[],
-): Promise<Commands> {
-  const cells = texts.map((text, at) => editedLine(row.cells[at]).bytesOf(text));
-  if (type.expiry === null) return type.edit!(key, row, cells);
-  if (!isSame(row.id, cells[type.expiry.nameColumn]!)) await requireNew(db, key, type, cells);
-  const expiry = await expiryOf(db, key, type.expiry, row.id);
-  if (expiry === "missing") {
-    throw new Error("Nothing was saved because this element has expired or was removed.");
+/** Replaces an element that is still as in `row`, and keeps its TTL. */
+export function elementEdit(key: Bytes, type: KeyType, row: Row, cells: readonly Bytes[]): Edit {
+  const { expiry } = type;
+  const name = expiry === null ? row.id : cells[expiry.nameColumn]!;
+  const expiryReads = expiry === null ? [] : [expiryRead(key, expiry, "PEXPIRETIME", [row.id])];
+  const isRenamed = !isSame(name, row.id);
+  return {
+    reads: [type.read(key, row.id), ...expiryReads, ...(isRenamed ? [type.read(key, name)] : [])],
+    writes: ([current, expiries = [-1], other]) => {
+      requireUnchanged(type, row, current);
+      if (isRenamed) requireNew(name, other);
+      const [expiresAtMs] = expiries as [number | string];
+      return type.edit!(key, expiresAtMs === -1 ? row : { ...row, expiresAtMs }, cells);
+    },
+  };
+}
+
+/** Adds an element, unless its name is taken. */
+export function elementAddition(key: Bytes, type: KeyType, cells: readonly Bytes[]): Edit {
+  const names = type.expiry === null ? [] : [cells[type.expiry.nameColumn]!];
+  return {
+    reads: names.map((name) => type.read(key, name)),
+    writes: ([current]) => {
+      for (const name of names) requireNew(name, current);
+      return type.add(key, cells);
+    },
+  };
+}
+
+/** Removes an element that is still as in `row`. */
+export function elementRemoval(key: Bytes, type: KeyType, row: Row): Edit {
+  return {
+    reads: [type.read(key, row.id)],
+    writes: ([current]) => {
+      requireUnchanged(type, row, current);
+      return type.remove(key, row);
+    },
+  };
+}
+
+/** Sets the TTL of a key whose `PEXPIRETIME` is still `before`. Null removes the TTL. */
+export function expiryEdit(key: Bytes, before: unknown, ms: number | null): Edit {
+  return {
+    reads: [["PEXPIRETIME", key]],
+    writes: ([current]) => {
+      if (current !== before) throw changed("the expiration");
+      return [ms === null ? ["PERSIST", key] : ["PEXPIRE", key, ms]];
+    },
+  };
+}
+
+/** Whether the reply of {@link KeyType.read} says that there is no such element. */
+function isMissing(reply: unknown): boolean {
+  return reply === null || (Array.isArray(reply) && (reply.length === 0 || reply[0] === 0));
+}
+
+function requireUnchanged({ valueColumn }: KeyType, { cells }: Row, reply: unknown): void {
+  if (isMissing(reply)) {
+    throw new Error("Nothing was changed because this element has expired or was removed.");
   }
-  return type.edit!(key, expiry === "never" ? row : { ...row, expiresAtMs: expiry }, cells);
-}
-
-/**
- * Returns the commands that add an element.
- * @throws Error if its name is taken.
- */
-export async function elementAddition(
-  db: number,
-  key: Bytes,
-  type: KeyType,
-  cells: readonly Bytes[],
-): Promise<Commands> {
-  await requireNew(db, key, type, cells);
-  return type.add(key, cells);
+  if (valueColumn !== null && !isSame(reply as Bytes, cells[valueColumn]!)) {
+    throw changed("this element");
+  }
 }
 
 /** Throws if the name is taken, because the write would overwrite that element's value or TTL. */
-async function requireNew(
-  db: number,
-  key: Bytes,
-  { expiry }: KeyType,
-  cells: readonly Bytes[],
-): Promise<void> {
-  if (expiry === null) return;
-  const name = cells[expiry.nameColumn]!;
-  if ((await expiryOf(db, key, expiry, name)) === "missing") return;
+function requireNew(name: Row["id"], reply: unknown): void {
+  if (isMissing(reply)) return;
   throw new Error(`Nothing was saved because "${toDisplayText(name)}" already exists in this key.`);
 }

@@ -1,36 +1,35 @@
 // Reads the expiration times of hash fields and of the members of sets and sorted sets.
-import { type Bytes, command } from "./api.ts";
+import type { Bytes, Commands } from "./api.ts";
 import type { KeyType, Row } from "./key-types.ts";
+import { transact } from "./update-key.ts";
+
+/** Returns a command such as `HPTTL key FIELDS 1 name`. */
+export function expiryRead(
+  key: Bytes,
+  { letter, word }: NonNullable<KeyType["expiry"]>,
+  name: "PTTL" | "PEXPIRETIME",
+  ids: readonly Row["id"][],
+): Commands[number] {
+  return [letter + name, key, word, ids.length, ...ids];
+}
 
 /**
- * Returns each row's remaining TTL in seconds, or null for a row that does not expire.
+ * Returns when the rows that have a TTL expire on the browser's clock, by the JSON of their IDs.
  * @throws ApiError
  */
-export async function secondsLeft(
+export async function loadExpiries(
   db: number,
   key: Bytes,
   { expiry }: KeyType,
   rows: readonly Row[],
-): Promise<readonly (number | null)[]> {
-  if (expiry === null || rows.length === 0) return [];
+): Promise<ReadonlyMap<string, number>> {
+  if (expiry === null || rows.length === 0) return new Map();
   const ids = rows.map(({ id }) => id);
-  const { value } = await command(db, `${expiry.letter}PTTL`, key, expiry.word, ids.length, ...ids);
+  const [ttls] = await transact(db, [expiryRead(key, expiry, "PTTL", ids)]);
   // -1 means that the element does not expire, and -2 that it no longer exists.
-  return (value as number[]).map((ms) => (ms === -1 ? null : Math.max(0, ms) / 1000));
-}
-
-/**
- * Returns when an element expires, as Unix time in milliseconds.
- * @throws ApiError
- */
-export async function expiryOf(
-  db: number,
-  key: Bytes,
-  { letter, word }: NonNullable<KeyType["expiry"]>,
-  name: Row["id"],
-): Promise<number | "never" | "missing"> {
-  const { value } = await command(db, `${letter}PEXPIRETIME`, key, word, 1, name);
-  const [atMs] = value as [number];
-  if (atMs === -2) return "missing";
-  return atMs === -1 ? "never" : atMs;
+  return new Map(
+    (ttls as (number | string)[]).flatMap((ms, at) =>
+      ms === -1 ? [] : [[JSON.stringify(ids[at]), Date.now() + Number(ms)] as const],
+    ),
+  );
 }

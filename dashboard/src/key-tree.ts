@@ -5,11 +5,12 @@ import { toText } from "./bytes.ts";
 
 const SEPARATOR = ":";
 
-/** A key as `/v1/keys` lists it. */
+/** A key that a scan has found. */
 export interface ListedKey {
   readonly key: Bytes;
   readonly type: string;
-  readonly ttl: number | null;
+  /** When the key expires on the browser's clock. */
+  readonly endMs: number | null;
 }
 
 /** Two or more keys with a common prefix that ends in the separator. */

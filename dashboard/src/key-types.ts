@@ -1,6 +1,6 @@
 // Defines how the key browser shows each collection type as rows, and which commands edit it.
 import type { Bytes } from "./api.ts";
-import { isSame, toText, splitArgs } from "./bytes.ts";
+import { isSame, pairsOf, toText, splitArgs } from "./bytes.ts";
 
 type CommandLine = readonly (Bytes | number)[];
 
@@ -10,7 +10,7 @@ export interface Row {
   readonly id: Bytes | number;
   readonly cells: readonly (Bytes | number)[];
   /** When the element expires, in Unix milliseconds. It is read just before an edit. */
-  readonly expiresAtMs?: number;
+  readonly expiresAtMs?: number | string;
 }
 
 /**
@@ -33,6 +33,10 @@ export interface KeyType {
    * @param start The number of elements before this page.
    */
   readonly rows: (value: unknown, start: number) => readonly Row[];
+  /** Returns the command that reads one element. */
+  readonly read: (key: Bytes, id: Row["id"]) => CommandLine;
+  /** The column that `read` returns, or null if an element can only exist or not. */
+  readonly valueColumn: number | null;
   readonly add: (key: Bytes, cells: readonly Bytes[]) => readonly CommandLine[];
   /** Null if elements cannot be edited. */
   readonly edit: ((key: Bytes, row: Row, cells: readonly Bytes[]) => readonly CommandLine[]) | null;
@@ -44,6 +48,8 @@ const list: KeyType = {
   expiry: null,
   rows: (value, start) =>
     (value as Bytes[]).map((element, at) => ({ id: start + at, cells: [element] })),
+  read: (key, id) => ["LINDEX", key, id],
+  valueColumn: 0,
   add: (key, [element]) => [["RPUSH", key, element!]],
   edit: (key, { id }, [element]) => [["LSET", key, id, element!]],
   remove: (key, { id }) => {
@@ -60,6 +66,8 @@ const set: KeyType = {
   columns: ["Member"],
   expiry: { letter: "S", word: "MEMBERS", nameColumn: 0 },
   rows: (value) => (value as Bytes[]).map((member) => ({ id: member, cells: [member] })),
+  read: (key, id) => ["SMISMEMBER", key, id],
+  valueColumn: null,
   add: (key, [member]) => [["SADD", key, member!]],
   edit: (key, row, cells) => replace(set, key, row, cells),
   remove: (key, { id }) => [["SREM", key, id]],
@@ -69,6 +77,8 @@ const hash: KeyType = {
   columns: ["Field", "Value"],
   expiry: { letter: "H", word: "FIELDS", nameColumn: 0 },
   rows: (value) => pairsOf(value).map(([field, text]) => ({ id: field, cells: [field, text] })),
+  read: (key, id) => ["HGET", key, id],
+  valueColumn: 1,
   add: (key, [field, value]) => [["HSET", key, field!, value!]],
   edit: (key, row, cells) => replace(hash, key, row, cells),
   remove: (key, { id }) => [["HDEL", key, id]],
@@ -82,6 +92,8 @@ const zset: KeyType = {
       id: member,
       cells: [score, member],
     })),
+  read: (key, id) => ["ZSCORE", key, id],
+  valueColumn: 0,
   add: (key, [score, member]) => [["ZADD", key, score!, member!]],
   edit: (key, row, cells) => replace(zset, key, row, cells),
   remove: (key, { id }) => [["ZREM", key, id]],
@@ -95,6 +107,8 @@ const stream: KeyType = {
       id,
       cells: [pairsOf(fields).flat().map(quoted).join(" ")],
     })),
+  read: (key, id) => ["XRANGE", key, id, id],
+  valueColumn: null,
   add: (key, [fields]) => [["XADD", key, "*", ...splitArgs(toText(fields))]],
   edit: null,
   remove: (key, { id }) => [["XDEL", key, id]],
@@ -129,11 +143,6 @@ function replace(
     ...(isSame(id, name) ? [] : type.remove(key, row)),
     ...(expiresAtMs === undefined ? [] : [[`${letter}PEXPIREAT`, key, expiresAtMs, word, 1, name]]),
   ];
-}
-
-/** Returns the pairs of an object. The API already sends pairs if a name is not text. */
-function pairsOf(value: unknown): [Bytes, Bytes][] {
-  return Array.isArray(value) ? (value as [Bytes, Bytes][]) : Object.entries(value as object);
 }
 
 /** Quotes an argument if necessary, so that `splitArgs` can parse it. */

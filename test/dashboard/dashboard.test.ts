@@ -145,6 +145,7 @@ describe.skipIf(chromiumPath === undefined && !isRequired)("the dashboard", () =
     await value.getByRole("button", { name: "Add" }).click();
     await value.getByText("2 elements").waitFor();
     await value.getByRole("button", { name: "Remove" }).first().click();
+    await inDialog("Remove").click();
     await value.getByText("1 element", { exact: true }).waitFor();
   }
 
@@ -200,8 +201,7 @@ describe.skipIf(chromiumPath === undefined && !isRequired)("the dashboard", () =
     expect(await value.getByLabel("Value", { exact: true }).inputValue()).toBe("mine");
     await button("Save").click();
     await expect.poll(() => cluster.send(leader, "GET", "shared")).toContain("mine");
-    // The browser itself logs the rejection of the first save.
-    expect(tab.problems.splice(0)).toEqual([expect.stringContaining("412")]);
+    expect(tab.problems).toEqual([]);
   });
 
   test("escapes bidirectional controls in names, and truncates long values", async () => {
@@ -392,7 +392,8 @@ describe.skipIf(chromiumPath === undefined && !isRequired)("the dashboard", () =
       .getByText(/^1,200 keys$/)
       .waitFor();
     await tab.page.getByRole("combobox", { name: "Action" }).selectOption("delete");
-    await inDialog("Delete").click();
+    await inDialog("Count").click();
+    await inDialog("Delete 1,200 keys").click();
     await seen("1,200 keys deleted");
     await inDialog("Close").click();
     expect(await connection.send("KEYS", "gone*")).toBe('*["gone"]');

@@ -1,16 +1,18 @@
 // Applies the edits of edit-table.ts to every state of table.ts. The dashboard's own code runs
 // here without a browser, against a real server.
 import { afterAll, beforeAll, describe, expect, test, vi } from "vitest";
-import { requestJson, updateKey, type Commands } from "../../dashboard/src/api.ts";
-import { editedLine, editedText } from "../../dashboard/src/edited-text.ts";
+import type { Bytes } from "../../dashboard/src/api.ts";
+import { editedText } from "../../dashboard/src/edited-text.ts";
 import {
   elementAddition,
   elementEdit,
+  elementRemoval,
   readOnlyReason,
   valueEdit,
 } from "../../dashboard/src/edits.ts";
 import { keyTypes, type Row } from "../../dashboard/src/key-types.ts";
-import type { KeyRecord } from "../../dashboard/src/components/key-view.tsx";
+import { loadKey } from "../../dashboard/src/load-key.ts";
+import { type Edit, updateKey } from "../../dashboard/src/update-key.ts";
 import { SINGLE_NODE, KvorumServer } from "../support/kvorum-server.ts";
 import { Lab } from "../support/lab.ts";
 import type { RespConnection } from "../support/resp-connection.ts";
@@ -18,6 +20,9 @@ import { type Action, EDITS, type Effect, type Sample } from "./edit-table.ts";
 import { type KeyState, readKey } from "./read-key.ts";
 import { type KeyCommand, FUTURE_MS, TABLE, type ValueType } from "./table.ts";
 import { repeats } from "../support/scale.ts";
+
+// The login needs a browser.
+vi.mock("../../dashboard/src/session.ts", () => ({}));
 
 const HTTP_PORT_DISTANCE = 2_000;
 const EDITED_PATH = "/v1/keys/edited";
@@ -49,33 +54,28 @@ async function send(key: string, commands: readonly KeyCommand[]): Promise<void>
 }
 
 /** The rows that the dashboard shows after "More" has loaded all pages. */
-async function rowsOf(key: string): Promise<Row[]> {
-  const rows: Row[] = [];
-  for (let cursor: string | null = "0"; cursor !== null;) {
-    const page: KeyRecord = await requestJson("GET", `/v1/keys/${key}?cursor=${cursor}`);
-    rows.push(...(keyTypes[page.type]?.rows(page.value, rows.length) ?? []));
-    cursor = page.cursor;
-  }
-  return rows;
+async function rowsOf(key: string): Promise<readonly Row[]> {
+  return (await loadKey(0, key, Infinity))!.rows;
 }
 
 /** Performs an action with the same calls as the dashboard's editors. */
 async function useDashboard(action: Action, row: Row): Promise<void> {
-  const record = await requestJson<KeyRecord>("GET", EDITED_PATH);
+  const record = (await loadKey(0, "edited", 1))!;
   const type = keyTypes[record.type]!;
-  let commands: Commands;
-  if (action === "remove") commands = type.remove("edited", row);
-  else if ("add" in action) commands = await elementAddition(0, "edited", type, action.add);
+  let edit: Edit;
+  if (action === "remove") edit = elementRemoval("edited", type, row);
+  else if ("add" in action) edit = elementAddition("edited", type, action.add);
   else if ("row" in action) {
-    const texts = row.cells.map((cell, at) => action.row[at]!(editedLine(cell).text));
-    commands = await elementEdit(0, "edited", type, row, texts);
+    const fields = row.cells.map(editedText);
+    const cells = fields.map(({ text, bytesOf }, at) => bytesOf(action.row[at]!(text)));
+    edit = elementEdit("edited", type, row, cells);
   } else {
-    const { text } = editedText(record.value);
+    const { text, bytesOf } = editedText(record.value);
     const reason = readOnlyReason(text);
     if (reason !== null) throw new Error(reason);
-    commands = valueEdit("edited", record, action.text(text));
+    edit = valueEdit("edited", record.type, record.value as Bytes, bytesOf(action.text(text)));
   }
-  await updateKey(0, "edited", record.version, commands);
+  await updateKey(0, "edited", record.type, edit);
 }
 
 async function request(method: string, query: string, body: string, headers = {}): Promise<void> {
@@ -191,8 +191,8 @@ describe.each(selected)("$type, $name", ({ type, name, make }) => {
 test("the dashboard keeps the line breaks of an element", async () => {
   await send("edited", [["DEL"], ["HSET", "a\nb", "C:\\new\r\nline"]]);
   const [row] = await rowsOf("edited");
-  // A browser removes line breaks from the value of an input field.
-  const typing = (more: string) => (shown: string) => shown.replaceAll(/[\r\n]/g, "") + more;
+  // A browser removes carriage returns from the value of a text area.
+  const typing = (more: string) => (shown: string) => shown.replaceAll("\r", "") + more;
   await useDashboard({ row: [typing(""), typing("s")] }, row!);
   const { items } = await connection.call("HGETALL", "edited");
   expect(items.map(({ text }) => text)).toEqual(["a\nb", "C:\\new\r\nlines"]);

@@ -1,10 +1,14 @@
 // The dialog for bulk actions on all keys with a prefix. It sends one request after another until
 // the action is complete or stopped.
 /* oxlint-disable no-accumulating-spread -- state of a few fields */
-import { useEffect, useRef, useState } from "preact/hooks";
+import { useLayoutEffect, useRef, useState } from "preact/hooks";
 import { requestJson, messageOf } from "../api.ts";
-import { pluralize, formatSize } from "../format.ts";
+import { formatSize } from "../format.ts";
+import { isPattern, prefixOf } from "../key-filter.ts";
+import { useAction } from "./action.ts";
 import { Dialog } from "./dialog.tsx";
+import { Failure } from "./states.tsx";
+import { Text } from "./text.tsx";
 
 const ACTIONS = { count: "Count", measure: "Measure size", expire: "Expire", delete: "Delete" };
 type Action = keyof typeof ACTIONS;
@@ -12,7 +16,8 @@ type Action = keyof typeof ACTIONS;
 interface BulkAction {
   readonly action: Action;
   readonly prefix: string;
-  readonly ttl?: number;
+  /** The TTL in seconds, as typed. */
+  readonly ttl: string;
 }
 
 interface Progress {
@@ -24,82 +29,109 @@ interface Progress {
 
 interface Run extends Progress {
   readonly action: Action;
-  readonly isFinished: boolean;
-  readonly failure?: string;
+  readonly end: "complete" | "stopped" | "failed" | null;
 }
 
-function textOf({ action, keys, bytes, done, cursor, isFinished }: Run): string {
+const changesKeys = (action: Action): boolean => action === "delete" || action === "expire";
+
+/** Unlike `pluralize`, this does not round millions. */
+const keysText = (keys: number): string =>
+  `${keys.toLocaleString("en")} key${keys === 1 ? "" : "s"}`;
+
+function textOf({ action, keys, bytes, done, end }: Run): string {
   const suffixes = {
     count: "",
     measure: `, ${formatSize(bytes)}`,
     expire: " will expire",
     delete: " deleted",
   };
-  const stopped = isFinished && cursor !== null ? `; stopped at ${Math.floor(done * 100)}%` : "";
-  return `${pluralize(keys, "key")}${suffixes[action]}${stopped}`;
+  const text = keysText(keys) + suffixes[action];
+  // The request that failed may have changed more keys.
+  if (end === "failed") return `At least ${text}`;
+  return end === "stopped" ? `${text}; stopped at ${Math.floor(done * 100)}%` : text;
 }
 
+/** A request in flight is not aborted, because only its response says what it has changed. */
 async function runBulkAction(
   db: number,
-  job: BulkAction,
-  stop: AbortSignal,
+  { action, prefix, ttl }: BulkAction,
+  isStopped: () => boolean,
   show: (run: Run) => void,
-) {
-  let run: Run = { action: job.action, keys: 0, bytes: 0, done: 0, cursor: "0", isFinished: false };
+): Promise<Run> {
+  const job = { action, prefix, ...(action === "expire" && { ttl: Number(ttl) }) };
+  let run: Run = { action, keys: 0, bytes: 0, done: 0, cursor: "0", end: null };
   try {
-    while (run.cursor !== null && !stop.aborted) {
+    while (run.cursor !== null && !isStopped()) {
       show(run);
       const body = { ...job, cursor: run.cursor };
       const next: Progress = await requestJson("POST", `/v1/prefix?db=${db}`, body);
       run = { ...run, ...next, keys: run.keys + next.keys, bytes: run.bytes + next.bytes };
     }
   } catch (error) {
-    run = { ...run, failure: messageOf(error) };
+    show((run = { ...run, end: "failed" }));
+    const report = changesKeys(action) ? `${textOf(run)} before this error: ` : "";
+    throw new Error(report + messageOf(error), { cause: error });
   }
-  show({ ...run, isFinished: true });
+  show((run = { ...run, end: run.cursor === null ? "complete" : "stopped" }));
+  return run;
 }
 
-/** Lets the user choose an action, and shows its progress. Closing the dialog stops the action. */
+/**
+ * Submitting the form only counts or measures. A separate button changes the keys that were
+ * counted. Closing the dialog stops the action.
+ */
 export function BulkActionDialog(props: {
   db: number;
-  text: string;
+  filter: string;
   onChange: () => void;
   onClose: () => void;
 }) {
-  const { db, text, onChange, onClose } = props;
-  const [job, setJob] = useState<Required<BulkAction>>({
+  const { db, filter, onChange, onClose } = props;
+  const prefix = prefixOf(filter);
+  const [job, setJob] = useState<BulkAction>({
     action: "count",
-    prefix: text,
-    ttl: 3600,
+    prefix: prefix ?? "",
+    ttl: "3600",
   });
   const [run, setRun] = useState<Run | null>(null);
-  const stop = useRef(new AbortController());
-  useEffect(() => () => stop.current.abort(), []);
-  const isRunning = run?.isFinished === false;
+  const { isBusy, failure, ...action } = useAction("inline");
+  const now = useRef({ isStopped: false, isClosed: false }).current;
+  useLayoutEffect(() => () => void (now.isClosed = true), []);
+  const start = (name: Action): void =>
+    void action.run(async () => {
+      now.isStopped = false;
+      const isStopped = (): boolean => now.isStopped || now.isClosed;
+      const running = runBulkAction(db, { ...job, action: name }, isStopped, setRun);
+      const last = await running.finally(() => changesKeys(name) && onChange());
+      return now.isClosed && changesKeys(name) ? textOf(last) : null;
+    });
+  const preview = job.action === "measure" ? "measure" : "count";
   const submit = (event: Event): void => {
     event.preventDefault();
-    stop.current = new AbortController();
-    const { action, prefix } = job;
-    const request = action === "expire" ? job : { action, prefix };
-    void runBulkAction(db, request, stop.current.signal, setRun).then(onChange);
+    start(preview);
   };
+  const edit = (next: BulkAction): void => {
+    setJob(next);
+    setRun(null);
+  };
+  const counted = run?.action === "count" && run.end === "complete" ? run.keys : 0;
   return (
-    <Dialog title="Bulk action by prefix" onClose={onClose}>
+    <Dialog title={`Bulk action in database ${db}`} onClose={onClose}>
       <form onSubmit={submit}>
-        <BulkActionFields db={db} job={job} setJob={setJob} isLocked={isRunning} />
+        {prefix === null && <p class="note">The filter is a pattern. Enter a prefix instead.</p>}
+        <BulkActionFields job={job} setJob={edit} isLocked={isBusy} />
         {run !== null && <progress aria-label="Progress" value={run.done} />}
-        {run !== null && <p role="status">{textOf(run)}</p>}
-        {run?.failure !== undefined && (
-          <p class="failure" role="alert">
-            {run.failure}
-          </p>
+        {run !== null && run.end !== "failed" && <p role="status">{textOf(run)}</p>}
+        <Failure text={run === null ? null : failure} />
+        {changesKeys(job.action) && counted > 0 && (
+          <Confirmation job={job} keys={counted} onConfirm={() => start(job.action)} />
         )}
         <footer>
-          <button type="button" disabled={!isRunning} onClick={() => stop.current.abort()}>
+          <button type="button" disabled={!isBusy} onClick={() => (now.isStopped = true)}>
             Stop
           </button>
-          <button class="primary" type="submit" disabled={isRunning}>
-            {ACTIONS[job.action]}
+          <button class="primary" type="submit" disabled={isBusy}>
+            {ACTIONS[preview]}
           </button>
         </footer>
       </form>
@@ -107,26 +139,44 @@ export function BulkActionDialog(props: {
   );
 }
 
+function Confirmation(props: { job: BulkAction; keys: number; onConfirm: () => void }) {
+  const { job, keys, onConfirm } = props;
+  return (
+    <section class="overtaken" aria-label="Confirmation">
+      <p>
+        Every key that starts with{" "}
+        <b class="code">
+          <Text value={job.prefix} />
+        </b>{" "}
+        will {job.action === "delete" ? "be deleted" : `expire in ${job.ttl} s`}, regardless of its
+        type, and even if it was added after the count. This cannot be undone.
+      </p>
+      <button type="button" class="danger" onClick={onConfirm}>
+        {ACTIONS[job.action]} {keysText(keys)}
+      </button>
+    </section>
+  );
+}
+
 function BulkActionFields(props: {
-  db: number;
-  job: Required<BulkAction>;
-  setJob: (job: Required<BulkAction>) => void;
+  job: BulkAction;
+  setJob: (job: BulkAction) => void;
   isLocked: boolean;
 }) {
-  const { db, job, setJob, isLocked } = props;
-  const changes = job.action === "delete" || job.action === "expire";
+  const { job, setJob, isLocked } = props;
   return (
     <>
       <label>
         Key prefix
         <input
           autofocus
-          required={changes}
-          disabled={isLocked}
+          required={changesKeys(job.action)}
+          readOnly={isLocked}
           value={job.prefix}
           onInput={(event) => setJob({ ...job, prefix: event.currentTarget.value })}
         />
       </label>
+      {isPattern(job.prefix) && <p class="note">In a prefix, * and ? match only themselves.</p>}
       <label>
         Action
         <select
@@ -150,16 +200,11 @@ function BulkActionFields(props: {
             min={1}
             disabled={isLocked}
             value={job.ttl}
-            onInput={(event) => setJob({ ...job, ttl: Number(event.currentTarget.value) })}
+            onInput={(event) => setJob({ ...job, ttl: event.currentTarget.value })}
           />
         </label>
       )}
-      {changes && (
-        <p class="note">
-          This affects every key with this prefix in database {db}, regardless of type. It cannot be
-          undone.
-        </p>
-      )}
+      {changesKeys(job.action) && <p class="note">Count the keys first, and then confirm.</p>}
     </>
   );
 }

@@ -1,51 +1,62 @@
 // The editor for lists, hashes, sets, sorted sets and streams. Elements are loaded in pages and
 // edited one at a time.
-import { useState } from "preact/hooks";
-import { requestJson } from "../api.ts";
-import { encodeKey } from "../bytes.ts";
-import { editedLine } from "../edited-text.ts";
-import { elementAddition, elementEdit } from "../edits.ts";
-import { secondsLeft } from "../element-expiry.ts";
-import { formatDuration } from "../format.ts";
+import type { ComponentChildren } from "preact";
+import { useEffect, useLayoutEffect, useRef, useState } from "preact/hooks";
+import { isSame } from "../bytes.ts";
+import { editedText, valueOf } from "../edited-text.ts";
+import { elementAddition, elementEdit, elementRemoval } from "../edits.ts";
+import { loadExpiries } from "../element-expiry.ts";
 import type { KeyType, Row } from "../key-types.ts";
-import { Icon } from "./icon.tsx";
-import type { EditorProps, KeyRecord } from "./key-view.tsx";
+import { ignoreRepeatedClick, useAction } from "./action.ts";
+import { Countdown } from "./countdown.tsx";
+import { Confirm } from "./dialog.tsx";
+import { Conflict, type Draft, Field, isComposing, useDraft } from "./draft.tsx";
+import type { EditorProps } from "./key-view.tsx";
 import { useLoaded } from "./states.tsx";
 import { Text } from "./text.tsx";
-import { runWithToast } from "./toast.tsx";
 
-/** Formats an element's TTL, which is undefined while it is being loaded. */
-function expiryText(seconds: number | null | undefined): string {
-  if (seconds === undefined) return "";
-  return seconds === null ? "never" : `in ${formatDuration(seconds)}`;
-}
+type Props = EditorProps & { type: KeyType };
 
 /** A table of a collection's elements, with controls to add, edit and remove them. */
-export function CollectionEditor({
-  db,
-  name,
-  record,
-  save,
-  type,
-}: EditorProps & { type: KeyType }) {
-  const [rows, setRows] = useState(() => type.rows(record.value, 0));
-  const [cursor, setCursor] = useState(record.cursor);
-  const [edited, setEdited] = useState<Row["id"] | null>(null);
-  const loadMore = async (): Promise<void> => {
-    const path = `/v1/keys/${encodeKey(name)}?db=${db}&cursor=${cursor}`;
-    const next = await requestJson<KeyRecord>("GET", path);
-    setRows([...rows, ...type.rows(next.value, rows.length)]);
-    setCursor(next.cursor);
+export function CollectionEditor({ loadMore, ...props }: Props & { loadMore: () => void }) {
+  const { id, db, name, record, type } = props;
+  const { rows } = record;
+  const [draft, setDraft] = useDraft({ id, type: record.type }, "edit");
+  const [removed, setRemoved] = useState<Row | null>(null);
+  const expiries = useLoaded(() => loadExpiries(db, name, type, rows));
+  // As an input, `rows` would make the column disappear after each save.
+  const firstRows = useRef(rows).current;
+  useEffect(() => void (rows !== firstRows && expiries.reload()), [rows]);
+  const ends = expiries.data?.size ? expiries.data : null;
+  const idTitle = type.expiry !== null ? null : type.edit === null ? "ID" : "#";
+  const titles = [...type.columns, ...(ends === null ? [] : ["Expires"]), ""];
+  const edit = (row: Row | null): void => {
+    ignoreRepeatedClick();
+    setDraft(row && { row, fields: row.cells.map(editedText) });
   };
-  const expiries = useLoaded(() => secondsLeft(db, name, type, rows), [rows, record]);
-  const hasExpiries = expiries.data?.some((seconds) => seconds !== null) === true;
-  const hasId = type.columns.length === 1 && type !== undefined && typeof rows[0]?.id === "number";
+  const current = draft ? rows.find((row) => isSame(row.id, draft.row!.id)) : undefined;
+  const editor = (
+    <tr key="editor">
+      <td colSpan={titles.length + (idTitle === null ? 0 : 1)}>
+        <RowEditor {...props} current={current} onClose={() => edit(null)} />
+      </td>
+    </tr>
+  );
+  const rowOf = (row: Row) => (
+    <ElementRow
+      key={JSON.stringify(row.id)}
+      {...{ row, ends }}
+      hasId={idTitle !== null}
+      isLocked={draft !== null}
+      onEdit={type.edit && edit}
+      onRemove={setRemoved}
+    />
+  );
+  // An edit stays open if another client has removed its element.
+  const lost = draft !== null && current === undefined ? [editor] : [];
   return (
     <div class="collection">
-      <AddRow
-        type={type}
-        onAdd={(cells) => save("Added", elementAddition(db, name, type, cells))}
-      />
+      <AddRow {...props} />
       {expiries.failure !== null && (
         <p class="hint">Expiration times could not be loaded. {expiries.failure}</p>
       )}
@@ -53,61 +64,37 @@ export function CollectionEditor({
         <table>
           <thead>
             <tr>
-              {(hasId || type.edit === null) && <th class="place">{hasId ? "#" : "ID"}</th>}
-              {type.columns.map((column) => (
-                <th key={column}>{column}</th>
+              {idTitle !== null && <th class="place">{idTitle}</th>}
+              {titles.map((title) => (
+                <th key={title}>{title}</th>
               ))}
-              {hasExpiries && <th>Expires</th>}
-              <th />
             </tr>
           </thead>
-          <tbody>
-            {rows.map((row, at) => (
-              <ElementRow
-                key={JSON.stringify(row.id)}
-                row={row}
-                type={type}
-                hasId={hasId || type.edit === null}
-                expiry={hasExpiries ? expiryText(expiries.data[at]) : null}
-                isEdited={edited === row.id}
-                onEdit={setEdited}
-                onSave={(texts) => void save("Saved", elementEdit(db, name, type, row, texts))}
-                onRemove={() => void save("Removed", type.remove(name, row))}
-              />
-            ))}
-          </tbody>
+          <tbody>{[...lost, ...rows.map((row) => (row === current ? editor : rowOf(row)))]}</tbody>
         </table>
       </div>
-      {cursor !== null && (
-        <button type="button" class="more" onClick={() => void runWithToast("Loaded", loadMore)}>
+      {record.cursor !== null && (
+        <button type="button" class="more" onClick={loadMore}>
           Load more
         </button>
       )}
+      {removed && <RemoveDialog {...props} row={removed} onClose={() => setRemoved(null)} />}
     </div>
   );
 }
 
 function ElementRow(props: {
   row: Row;
-  type: KeyType;
   hasId: boolean;
   /** Null if the table has no expiration column. */
-  expiry: string | null;
-  isEdited: boolean;
-  onEdit: (id: Row["id"] | null) => void;
-  onSave: (texts: readonly string[]) => void;
-  onRemove: () => void;
+  ends: ReadonlyMap<string, number> | null;
+  /** Whether another row is being edited. */
+  isLocked: boolean;
+  onEdit: ((row: Row) => void) | null;
+  onRemove: (row: Row) => void;
 }) {
-  const { row, type, hasId, expiry, isEdited, onEdit, onSave, onRemove } = props;
-  const [texts, setTexts] = useState(() => row.cells.map((cell) => editedLine(cell).text));
-  const submit = (): void => {
-    onEdit(null);
-    onSave(texts);
-  };
-  const onKeyDown = (event: KeyboardEvent): void => {
-    if (event.key === "Enter") submit();
-    else if (event.key === "Escape") onEdit(null);
-  };
+  const { row, hasId, ends, isLocked, onEdit, onRemove } = props;
+  const endMs = ends?.get(JSON.stringify(row.id));
   return (
     <tr>
       {hasId && (
@@ -116,61 +103,156 @@ function ElementRow(props: {
         </td>
       )}
       {row.cells.map((cell, at) => (
-        <td key={type.columns[at]} class="code">
-          {isEdited ? (
-            <input
-              aria-label={type.columns[at]}
-              title={editedLine(cell).hint ?? undefined}
-              autofocus={at === row.cells.length - 1}
-              value={texts[at]}
-              onKeyDown={onKeyDown}
-              onInput={({ currentTarget: { value } }) => setTexts(texts.with(at, value))}
-            />
-          ) : (
-            <Text value={cell} />
-          )}
+        <td key={at} class="code">
+          <Text value={cell} />
         </td>
       ))}
-      {expiry !== null && <td class="note">{expiry}</td>}
+      {ends !== null && (
+        <td class="note">
+          {endMs === undefined ? "never" : <Countdown lead="in " endMs={endMs} />}
+        </td>
+      )}
       <td class="acts">
-        {isEdited && (
-          <button type="button" class="primary" onClick={submit}>
-            Save
-          </button>
-        )}
-        {!isEdited && type.edit !== null && (
-          <button type="button" class="quiet" onClick={() => onEdit(row.id)}>
+        {onEdit !== null && (
+          <button type="button" class="quiet" disabled={isLocked} onClick={() => onEdit(row)}>
             Edit
           </button>
         )}
-        <button type="button" class="quiet icon" aria-label="Remove" onClick={onRemove}>
-          <Icon name="close" />
+        <button type="button" class="quiet" disabled={isLocked} onClick={() => onRemove(row)}>
+          Remove
         </button>
       </td>
     </tr>
   );
 }
 
-function AddRow({
-  type,
-  onAdd,
-}: {
-  type: KeyType;
-  onAdd: (cells: readonly string[]) => Promise<boolean>;
-}) {
-  const submit = (event: SubmitEvent): void => {
-    event.preventDefault();
-    const form = event.currentTarget as HTMLFormElement;
-    const inputs = form.querySelectorAll("input");
-    const cells = Array.from(inputs, ({ value }) => value);
-    void onAdd(cells).then((worked) => worked && form.reset());
+/** Edits the draft. `current` is its element as it was last loaded. */
+function RowEditor(props: Props & { current: Row | undefined; onClose: () => void }) {
+  const { id, name, record, type, save, current, onClose } = props;
+  const [draft, setDraft] = useDraft({ id, type: record.type }, "edit");
+  const { isBusy, run } = useAction();
+  if (draft === null) return null;
+  const row = draft.row!;
+  const isChanged = current?.cells.some((cell, at) => !isSame(cell, row.cells[at]!)) === true;
+  const submit = async (): Promise<string> => {
+    await save(elementEdit(name, type, row, draft.fields.map(valueOf)));
+    onClose();
+    return "Saved";
   };
   return (
-    <form class="add-row" onSubmit={submit}>
-      {type.columns.map((column) => (
-        <input key={column} name={column} aria-label={`New ${column}`} placeholder={column} />
+    <ElementForm
+      {...{ draft, setDraft, isBusy }}
+      labels={type.columns}
+      onSubmit={() => void run(submit)}
+      onCancel={onClose}
+    >
+      {!isBusy && current === undefined && (
+        <p class="overtaken">This element was removed, or is no longer among the loaded ones.</p>
+      )}
+      {!isBusy && isChanged && (
+        <Conflict
+          cells={current.cells}
+          onDiscard={onClose}
+          onKeep={() => setDraft({ ...draft, row: current })}
+        />
+      )}
+    </ElementForm>
+  );
+}
+
+function AddRow({ id, name, record, type, save }: Props) {
+  const [typed, setDraft] = useDraft({ id, type: record.type }, "add");
+  const { isBusy, run } = useAction();
+  const draft = typed ?? { row: null, fields: type.columns.map(() => editedText("")) };
+  const submit = async (): Promise<string> => {
+    await save(elementAddition(name, type, draft.fields.map(valueOf)));
+    setDraft(null);
+    return "Added";
+  };
+  return (
+    <ElementForm
+      {...{ draft, isBusy }}
+      setDraft={(next) => setDraft(next.fields.some(({ text }) => text !== "") ? next : null)}
+      labels={type.columns}
+      onSubmit={() => void run(submit)}
+      onCancel={null}
+    />
+  );
+}
+
+/** The fields of an element. The form for a new element cannot be canceled. */
+function ElementForm(props: {
+  labels: readonly string[];
+  draft: Draft;
+  setDraft: (draft: Draft) => void;
+  isBusy: boolean;
+  onSubmit: () => void;
+  onCancel: (() => void) | null;
+  children?: ComponentChildren;
+}) {
+  const { labels, draft, setDraft, isBusy, onSubmit, onCancel, children } = props;
+  const isNew = onCancel === null;
+  const form = useRef<HTMLFormElement>(null);
+  // The `autofocus` attribute works only once for each page.
+  useLayoutEffect(() => {
+    if (!isNew) [...form.current!.querySelectorAll("textarea")].at(-1)!.focus();
+  }, []);
+  return (
+    <form
+      ref={form}
+      class="element-form"
+      onKeyDown={(event) => event.key === "Escape" && !isComposing(event) && onCancel?.()}
+      onSubmit={(event) => {
+        event.preventDefault();
+        onSubmit();
+      }}
+    >
+      {labels.map((label, at) => (
+        <Field
+          key={label}
+          isLine
+          aria-label={isNew ? `New ${label}` : label}
+          placeholder={label}
+          readOnly={isBusy}
+          field={draft.fields[at]!}
+          onEdit={(field) => setDraft({ ...draft, fields: draft.fields.with(at, field) })}
+        />
       ))}
-      <button type="submit">Add</button>
+      <button type="submit" class={isNew ? undefined : "primary"} disabled={isBusy}>
+        {isNew ? "Add" : "Save"}
+      </button>
+      {!isNew && (
+        <button type="button" disabled={isBusy} onClick={onCancel}>
+          Cancel
+        </button>
+      )}
+      {children}
     </form>
+  );
+}
+
+function RemoveDialog(props: Props & { row: Row; onClose: () => void }) {
+  const { name, type, row, save, onClose } = props;
+  const run = async (): Promise<string> => {
+    const exists = await save(elementRemoval(name, type, row));
+    return exists ? "Removed" : "Removed the last element, and with it the key";
+  };
+  return (
+    <Confirm title="Remove this element?" confirmLabel="Remove" run={run} onClose={onClose}>
+      {type.expiry === null && (
+        <p>
+          {type.edit === null ? "ID" : "Index"}: <Text value={row.id} />
+        </p>
+      )}
+      {row.cells.map((cell, at) => (
+        <p key={at}>
+          {type.columns[at]}:{" "}
+          <b class="code">
+            <Text value={cell} max={200} />
+          </b>
+        </p>
+      ))}
+      <p>This cannot be undone.</p>
+    </Confirm>
   );
 }

@@ -1,13 +1,15 @@
 // The keys that SCAN has returned so far, as a tree by prefix or as a flat list.
 import { useEffect, useMemo, useRef, useState } from "preact/hooks";
-import { escapeGlob } from "../../../src/base/escape-glob.ts";
 import { requestJson, type Bytes, messageOf } from "../api.ts";
 import { isBinary, isSame, toDisplayText } from "../bytes.ts";
-import { formatCount, pluralize, formatDuration } from "../format.ts";
+import { formatCount, pluralize } from "../format.ts";
+import { filterOf, isPattern } from "../key-filter.ts";
 import { type Directory, levelOf, type ListedKey, sortedKeys } from "../key-tree.ts";
 import { typeLabel } from "../key-types.ts";
+import { endOf } from "../load-key.ts";
+import { Countdown } from "./countdown.tsx";
 import { Icon } from "./icon.tsx";
-import { Empty, Loading } from "./states.tsx";
+import { Empty, LoadedView, Loading } from "./states.tsx";
 
 interface Listing {
   readonly keys: readonly ListedKey[];
@@ -15,15 +17,21 @@ interface Listing {
   readonly cursor: string | null;
 }
 
+/** The response of GET /v1/keys. */
+interface Page {
+  readonly keys: readonly { key: Bytes; type: string; ttl: number | null }[];
+  readonly cursor: string | null;
+}
+
 interface Filter {
   readonly db: number;
-  /** A prefix, or a pattern if it contains `*`. */
+  /** A prefix or a pattern. */
   readonly text: string;
   readonly type: string;
 }
 
 interface Props extends Filter {
-  /** The scan restarts when this changes. */
+  /** The keys are scanned again when this changes. */
   readonly round: number;
   readonly chosen: Bytes | null;
   readonly open: (key: Bytes) => void;
@@ -41,38 +49,40 @@ const SCAN_MS = 2000;
 /** The debounce delay, so that a scan starts only after a pause in typing. */
 const DEBOUNCE_MS = 200;
 
-/** Continues a scan until it has doubled the number of keys, or its time is up. */
-async function scan({ db, text, type }: Filter, before: Listing | null): Promise<Listing> {
+/** Continues a scan until it has found `count` more keys, or its time is up. */
+async function scan(filter: Filter, before: Listing | null, count: number): Promise<Listing> {
+  const { db, text, type } = filter;
   const query = new URLSearchParams({ db: `${db}`, limit: `${KEYS_PER_REQUEST}` });
-  if (text !== "") query.set(text.includes("*") ? "match" : "prefix", text);
+  if (text !== "") query.set(isPattern(text) ? "match" : "prefix", text);
   if (type !== "") query.set("type", type);
-  const wanted = Math.max(KEYS_PER_SCAN_MIN, before?.keys.length ?? 0);
+  const wanted = Math.max(KEYS_PER_SCAN_MIN, count);
   const untilMs = performance.now() + SCAN_MS;
   const found: ListedKey[] = [];
   let cursor: string | null = before?.cursor ?? "0";
   while (cursor !== null && found.length < wanted && performance.now() < untilMs) {
     query.set("cursor", cursor);
-    const next: Listing = await requestJson<Listing>("GET", `/v1/keys?${query}`);
-    found.push(...next.keys);
+    const next: Page = await requestJson<Page>("GET", `/v1/keys?${query}`);
+    for (const each of next.keys) found.push({ ...each, endMs: endOf(each.ttl) });
     cursor = next.cursor;
   }
   return { cursor, keys: sortedKeys([...(before?.keys ?? []), ...found]) };
 }
 
 function useScan(props: Props) {
-  const [listing, setListing] = useState<Listing | null>(null);
-  const [failure, setFailure] = useState<string | null>(null);
+  const filter = JSON.stringify([props.db, props.text, props.type]);
+  const [last, setLast] = useState<{ filter: string; result: Listing | string } | null>(null);
   const [isBusy, setBusy] = useState(true);
+  const shown = last?.filter === filter ? last.result : null;
+  const [listing, failure] = typeof shown === "string" ? [null, shown] : [shown, null];
   // Results are dropped if the filter has changed since their scan started.
   const generation = useRef(0);
   const run = async (before: Listing | null): Promise<void> => {
     const own = generation.current;
     setBusy(true);
-    const result = await scan(props, before).catch(messageOf);
+    const result = await scan(props, before, listing?.keys.length ?? 0).catch(messageOf);
     if (own !== generation.current) return;
     setBusy(false);
-    setFailure(typeof result === "string" ? result : null);
-    if (typeof result !== "string") setListing(result);
+    setLast({ filter, result });
   };
   useEffect(() => {
     setBusy(true);
@@ -81,7 +91,7 @@ function useScan(props: Props) {
       generation.current++;
       clearTimeout(timer);
     };
-  }, [props.db, props.text, props.type, props.round]);
+  }, [filter, props.round]);
   return { listing, failure, isBusy, scanMore: () => void run(listing) };
 }
 
@@ -90,11 +100,7 @@ export function KeyList(props: Props) {
   const { listing, failure, isBusy, scanMore } = useScan(props);
   const [isGrouped, setGrouped] = useState(true);
   if (failure !== null)
-    return (
-      <p class="failure" role="alert">
-        {failure}
-      </p>
-    );
+    return <LoadedView loaded={{ data: null, failure, reload: scanMore }}>{() => null}</LoadedView>;
   if (listing === null) return <Loading text="Scanning…" />;
   const { keys, cursor } = listing;
   const isPartial = cursor !== null;
@@ -184,7 +190,7 @@ function DirectoryRow(props: { folder: Directory; parent: string; isOnly: boolea
     if (hasChosen) setChoice(true);
   }, [hasChosen]);
   const isOpen = choice ?? (isOnly || isSearched);
-  const search = (): void => tree.search(prefix.includes("*") ? `${escapeGlob(prefix)}*` : prefix);
+  const search = (): void => tree.search(filterOf(prefix));
   return (
     <li class="folder">
       <button
@@ -210,7 +216,7 @@ function DirectoryRow(props: { folder: Directory; parent: string; isOnly: boolea
 }
 
 function KeyRow({ listed, parent, tree }: { listed: ListedKey; parent: string; tree: Tree }) {
-  const { key, type, ttl } = listed;
+  const { key, type, endMs } = listed;
   const rest = typeof key === "string" && key !== parent ? key.slice(parent.length) : key;
   const isOpen = tree.chosen !== null && isSame(key, tree.chosen);
   return (
@@ -224,7 +230,11 @@ function KeyRow({ listed, parent, tree }: { listed: ListedKey; parent: string; t
       >
         <span class={`type type-${type}`}>{typeLabel(type)}</span>
         <bdi class={`name${isBinary(key) ? " bytes" : ""}`}>{toDisplayText(rest) || '""'}</bdi>
-        {ttl !== null && <span class="note">{formatDuration(ttl)}</span>}
+        {endMs !== null && (
+          <span class="note">
+            <Countdown endMs={endMs} />
+          </span>
+        )}
       </button>
     </li>
   );

@@ -1,10 +1,13 @@
 // The dialog that creates a key of any type with its first element.
 import { useState } from "preact/hooks";
-import { ApiError, type Bytes } from "../api.ts";
-import { updateKey } from "../update-key.ts";
+import type { Bytes } from "../api.ts";
+import { type EditedText, editedText, valueOf } from "../edited-text.ts";
 import { JSON_TYPE, keyTypes, typeLabel } from "../key-types.ts";
+import { hasCode, transact } from "../update-key.ts";
 import { Confirm } from "./dialog.tsx";
-import { runWithToast } from "./toast.tsx";
+import { Field } from "./draft.tsx";
+
+const EMPTY = editedText("");
 
 /** A form for the name, type and value. It fails if the key already exists. */
 export function NewKey({
@@ -16,31 +19,26 @@ export function NewKey({
   onClose: () => void;
   onCreated: (key: Bytes) => void;
 }) {
-  const [name, setName] = useState("");
+  const [name, setName] = useState(EMPTY);
   const [type, setType] = useState("string");
-  const [cells, setCells] = useState<readonly string[]>([""]);
+  const [fields, setFields] = useState<readonly EditedText[]>([EMPTY, EMPTY]);
   const columns = keyTypes[type]?.columns ?? ["Value"];
-  const run = (): Promise<boolean> =>
-    runWithToast("Key created", async () => {
-      const values = columns.map((_column, at) => cells[at] ?? "");
-      const words = type === JSON_TYPE ? ["JSON.SET", name, "$"] : ["SET", name];
-      const commands = keyTypes[type]?.add(name, values) ?? [[...words, values[0]!]];
-      await updateKey(db, name, null, commands).catch((error: unknown) => {
-        const isTaken = error instanceof ApiError && error.code === "CHANGED";
-        throw isTaken ? new Error("A key with this name already exists.") : error;
-      });
-      onCreated(name);
+  const run = async (): Promise<string> => {
+    const key = valueOf(name);
+    const values = fields.map(valueOf);
+    const words = type === JSON_TYPE ? ["JSON.SET", key, "$"] : ["SET", key];
+    const commands = keyTypes[type]?.add(key, values) ?? [[...words, values[0]!]];
+    await transact(db, commands, { if: [{ key, version: null }] }).catch((error: unknown) => {
+      throw hasCode(error, "CHANGED") ? new Error("A key with this name already exists.") : error;
     });
+    onCreated(key);
+    return "Key created";
+  };
   return (
-    <Confirm title="New key" confirmLabel="Create" run={run} onClose={onClose}>
+    <Confirm title={`New key in database ${db}`} confirmLabel="Create" run={run} onClose={onClose}>
       <label>
         Name
-        <input
-          autofocus
-          required
-          value={name}
-          onInput={(event) => setName(event.currentTarget.value)}
-        />
+        <Field aria-label="Name" autofocus required isLine field={name} onEdit={setName} />
       </label>
       <label>
         Type
@@ -55,15 +53,11 @@ export function NewKey({
       {columns.map((column, at) => (
         <label key={column}>
           {column}
-          <input
-            value={cells[at] ?? ""}
-            onInput={({ currentTarget: { value } }) => {
-              setCells(
-                columns.map((_column, position) =>
-                  position === at ? value : (cells[position] ?? ""),
-                ),
-              );
-            }}
+          <Field
+            aria-label={column}
+            isLine={column !== "Value"}
+            field={fields[at]!}
+            onEdit={(field) => setFields(fields.with(at, field))}
           />
         </label>
       ))}

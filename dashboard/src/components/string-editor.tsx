@@ -1,36 +1,27 @@
 // The viewer and editor for strings and JSON documents.
-import { useEffect, useMemo, useState } from "preact/hooks";
-import { encodeKey, toText } from "../bytes.ts";
-import { editedText } from "../edited-text.ts";
+import { useMemo, useState } from "preact/hooks";
+import type { Bytes } from "../api.ts";
+import { isSame, toText } from "../bytes.ts";
+import { type EditedText, editedText, valueOf } from "../edited-text.ts";
 import { EDITED_MAX, readOnlyReason, valueEdit } from "../edits.ts";
 import { formatJson } from "../format-json.ts";
 import { JSON_TYPE } from "../key-types.ts";
+import { keyUrl } from "../load-key.ts";
+import { useAction } from "./action.ts";
+import { Conflict, Field, useDraft } from "./draft.tsx";
 import { JsonView } from "./json-view.tsx";
 import type { EditorProps } from "./key-view.tsx";
 
 /** How long the browser has to start downloading a document before its object URL is revoked. */
 const DOWNLOAD_MS = 60_000;
 
-/** An unsaved edit. */
-interface Draft {
-  readonly text: string;
-  /** The value on which the edit is based. */
-  readonly from: string;
-}
-
-/**
- * Drafts by database and key. They are kept when another key is opened, until the page is closed.
- */
-const drafts = new Map<string, Draft>();
-
-const draftId = ({ db, name }: EditorProps): string => `${db} ${JSON.stringify(name)}`;
-
 /** Shows JSON formatted until the user chooses to edit it. Other values open in the editor. */
 export function StringEditor(props: EditorProps) {
-  const { db, name, record } = props;
-  const { value } = record;
+  const { id, record } = props;
+  const { type, value } = record;
   const formatted = useMemo(() => (typeof value === "string" ? formatJson(value) : null), [value]);
-  const [isEditing, setEditing] = useState(formatted === null || drafts.has(draftId(props)));
+  const [draft] = useDraft({ id, type }, "edit");
+  const [isEditing, setEditing] = useState(formatted === null || draft !== null);
   if (formatted === null) return <Editor {...props} formatted={null} onView={null} />;
   if (isEditing)
     return <Editor {...props} formatted={formatted} onView={() => setEditing(false)} />;
@@ -38,12 +29,12 @@ export function StringEditor(props: EditorProps) {
   return (
     <div class="string-editor">
       {reason !== null && <p class="hint">{reason}</p>}
-      {record.type !== JSON_TYPE && (
+      {type !== JSON_TYPE && (
         <p class="hint">This string contains JSON. It is formatted for display only.</p>
       )}
       <JsonView text={reason === null ? formatted : formatted.slice(0, EDITED_MAX)} />
       <footer>
-        <Download db={db} name={name} record={record} />
+        <Download {...props} />
         <span class="grow" />
         <button type="button" disabled={reason !== null} onClick={() => setEditing(true)}>
           Edit
@@ -55,88 +46,62 @@ export function StringEditor(props: EditorProps) {
 
 /** Edits a string or a JSON document, and keeps the key's TTL. */
 function Editor(props: EditorProps & { formatted: string | null; onView: (() => void) | null }) {
-  const { db, name, record, save, formatted, onView } = props;
-  const { text: stored, hint } = editedText(record.value);
+  const { id, name, record, save, formatted, onView } = props;
+  const value = record.value as Bytes;
+  const [draft, setDraft] = useDraft({ id, type: record.type }, "edit");
+  const { isBusy, run } = useAction();
   // Whitespace is part of a string's value, but the server drops it from a JSON document.
-  const isDocument = record.type === JSON_TYPE;
-  const before = isDocument ? (formatted ?? stored) : stored;
-  const reason = readOnlyReason(stored);
-  const isLong = reason !== null;
-  const id = draftId(props);
-  const [draft, setDraft] = useState(drafts.get(id) ?? null);
-  const updateDraft = (next: Draft | null): void => {
-    if (next === null) drafts.delete(id);
-    else drafts.set(id, next);
-    setDraft(next);
+  const stored = useMemo(
+    () => editedText(record.type === JSON_TYPE ? (formatted ?? value) : value),
+    [value],
+  );
+  const text = useMemo(() => toText(value), [value]);
+  const reason = draft === null ? readOnlyReason(text) : null;
+  const field = draft?.fields[0] ?? stored;
+  const current = { id: "", cells: [value] };
+  const row = draft?.row ?? current;
+  const hasConflict = draft !== null && !isBusy && !isSame(row.cells[0]!, value);
+  const onEdit = (next: EditedText): void =>
+    setDraft(isSame(valueOf(next), valueOf(stored)) ? null : { fields: [next], row });
+  const finish = (): void => {
+    setDraft(null);
+    onView?.();
   };
-  // Drop a draft that equals the stored value, whether this user or another client saved it.
-  useEffect(() => {
-    if (draft?.text === before) updateDraft(null);
-  }, [record.version]);
-  const text = isLong ? before.slice(0, EDITED_MAX) : (draft?.text ?? before);
-  const hasConflict = !isLong && draft !== null && draft.from !== before && text !== before;
-  const type = (next: string): void => {
-    updateDraft(next === before ? null : { text: next, from: draft?.from ?? before });
-  };
-  const submit = async (event: Event): Promise<void> => {
+  const submit = (event: Event): void => {
     event.preventDefault();
-    const succeeded = await save("Saved", valueEdit(name, record, text));
-    // A document is read back with different whitespace, which must not look like a conflict.
-    if (succeeded && isDocument) updateDraft(null);
-    if (succeeded) onView?.();
+    void run(async () => {
+      await save(valueEdit(name, record.type, row.cells[0] as Bytes, valueOf(field)));
+      finish();
+      return "Saved";
+    });
   };
   return (
-    <form class="string-editor" onSubmit={(event) => void submit(event)}>
-      {hint !== null && <p class="hint">{hint}</p>}
-      {isLong && <p class="hint">{reason}</p>}
+    <form class="string-editor" onSubmit={submit}>
+      {reason !== null && <p class="hint">{reason}</p>}
       {hasConflict && (
         <Conflict
-          current={before}
-          onDiscard={() => updateDraft(null)}
-          onKeep={() => updateDraft({ text, from: before })}
+          cells={current.cells}
+          onDiscard={() => setDraft(null)}
+          onKeep={() => setDraft({ ...draft, row: current })}
         />
       )}
-      <textarea
+      <Field
         aria-label="Value"
-        spellcheck={false}
-        readOnly={isLong}
-        value={text}
-        onInput={(event) => type(event.currentTarget.value)}
+        readOnly={reason !== null || isBusy}
+        field={reason === null ? field : { ...field, text: field.text.slice(0, EDITED_MAX) }}
+        onEdit={onEdit}
       />
       <footer>
-        <Download db={db} name={name} record={record} />
+        <Download {...props} />
         <span class="grow" />
-        {onView !== null && (
-          <button
-            type="button"
-            onClick={() => {
-              updateDraft(null);
-              onView();
-            }}
-          >
-            Cancel
-          </button>
-        )}
-        <button type="submit" class="primary" disabled={isLong || hasConflict || text === before}>
+        <button type="submit" class="primary" disabled={draft === null || hasConflict || isBusy}>
           Save
+        </button>
+        <button type="button" disabled={draft === null && onView === null} onClick={finish}>
+          Cancel
         </button>
       </footer>
     </form>
-  );
-}
-
-function Conflict(props: { current: string; onDiscard: () => void; onKeep: () => void }) {
-  return (
-    <section class="overtaken" aria-label="Current value">
-      <p>Another client changed this value. The current value is:</p>
-      <pre>{props.current}</pre>
-      <button type="button" onClick={props.onDiscard}>
-        Discard my changes
-      </button>
-      <button type="button" onClick={props.onKeep}>
-        Keep my changes
-      </button>
-    </section>
   );
 }
 
@@ -144,7 +109,7 @@ function Conflict(props: { current: string; onDiscard: () => void; onKeep: () =>
  * The download link. The API serves a string as raw bytes but wraps a JSON document in an object,
  * so a document is saved from a local blob instead.
  */
-function Download({ db, name, record }: Omit<EditorProps, "save">) {
+function Download({ db, name, record }: EditorProps) {
   const isString = record.type === "string";
   const saveDocument = ({ currentTarget }: MouseEvent): void => {
     const url = URL.createObjectURL(new Blob([toText(record.value)], { type: "application/json" }));
@@ -154,7 +119,7 @@ function Download({ db, name, record }: Omit<EditorProps, "save">) {
   return (
     <a
       class="button"
-      href={`/v1/keys/${encodeKey(name)}?db=${db}`}
+      href={keyUrl(db, name)}
       download={isString ? "value" : "value.json"}
       onClick={isString ? undefined : saveDocument}
     >

@@ -1,15 +1,16 @@
 // Displays stored text safely. Bidirectional and control characters cannot affect the surrounding
 // text, and long text is truncated until the user expands it.
 import { useState } from "preact/hooks";
-import { isBinary, toDisplayText } from "../bytes.ts";
+import { isBinary, toDisplayLines, toDisplayText } from "../bytes.ts";
 import { formatCount } from "../format.ts";
 
 const SHOWN_MAX = 500;
 
 /** Shows a key name or a value. An empty string is shown as a pair of quotes. */
-export function Text({ value, max = SHOWN_MAX }: { value: unknown; max?: number }) {
+export function Text(props: { value: unknown; max?: number; hasLines?: boolean }) {
+  const { value, max = SHOWN_MAX, hasLines = false } = props;
   const [isExpanded, setExpanded] = useState(false);
-  const text = toDisplayText(value) || '""';
+  const text = (hasLines ? toDisplayLines(value) : toDisplayText(value)) || '""';
   const isTruncated = !isExpanded && text.length > max;
   return (
     <>
