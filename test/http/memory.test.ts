@@ -1,5 +1,7 @@
 // Compares the memory analysis with known data, on both engines and across shards.
 import { randomBytes } from "node:crypto";
+import { connect } from "node:net";
+import { text } from "node:stream/consumers";
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
 import type { MemoryAnalysis } from "../../src/recipes/memory-analysis/types.ts";
 import { KvorumServer } from "../support/kvorum-server.ts";
@@ -91,8 +93,8 @@ describe.each([
   test.runIf(options.engine === "disk")("leaves values on disk", async () => {
     await client.send("SELECT", "4");
     const metric = async (name: string): Promise<number> => {
-      const text = await (await fetch(`http://127.0.0.1:${server.httpPort}/metrics`)).text();
-      const lines = text.split("\n").filter((line) => line.startsWith(name));
+      const all = await (await fetch(`http://127.0.0.1:${server.httpPort}/metrics`)).text();
+      const lines = all.split("\n").filter((line) => line.startsWith(name));
       return lines.reduce((sum, line) => sum + Number(line.split(" ").at(-1)), 0);
     };
     const values = Array.from({ length: 200 }, () => randomBytes(20_000).toString("base64"));
@@ -104,6 +106,13 @@ describe.each([
     const { largestKeys } = await analyze("db=4");
     expect((await metric("kvorum_value_reads_total")) - reads).toBeLessThan(20);
     expect(largestKeys[0]!.bytes).toBe(await usage("{cold}0"));
+  });
+
+  test("ends an analysis when its client closes the connection", async () => {
+    const socket = connect(server.httpPort, "127.0.0.1");
+    socket.end("GET /v1/memory?full=true HTTP/1.1\r\nHost: 127.0.0.1\r\n\r\n");
+    expect(await text(socket)).toContain("the analysis was canceled");
+    expect((await request("db=2")).status).toBe(200);
   });
 
   test("shows only the keys that the user may list", async () => {

@@ -91,7 +91,7 @@ export const httpLimits: Record<HttpLimit, Limit> = {
     whenExceeded: "The oldest event of that kind is dropped.",
   },
   analysisScanKeysMax: {
-    value: 5_000_000,
+    value: 2_000_000,
     unit: "number",
     description: "Size of a database of which a memory analysis measures every key by default.",
     whenExceeded: "It measures a sample, unless it has a prefix or is a full scan.",

@@ -90,7 +90,7 @@ export const memoryRoute: HttpRoute = route({
   },
 });
 
-function linkOf({ context }: HttpCall, clients: readonly LocalClient[]): AnalysisLink {
+function linkOf({ context, request }: HttpCall, clients: readonly LocalClient[]): AnalysisLink {
   const { clock, scheduler } = context.server;
   const startMs = clock.monotonicMs();
   return {
@@ -100,6 +100,9 @@ function linkOf({ context }: HttpCall, clients: readonly LocalClient[]): Analysi
       await new Promise<void>((resolve) => {
         scheduler.soon(resolve);
       });
+      // The port allows half-open sockets, so a client that has left does not close the session.
+      if (request.raw.socket.readableEnded)
+        throw new Problem("ERR", "the analysis was canceled, because the connection was closed");
       const size = Math.ceil(commands.length / clients.length);
       const parts = clients.flatMap((client, at) => {
         const part = commands.slice(at * size, (at + 1) * size);
