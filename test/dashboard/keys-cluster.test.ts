@@ -1,6 +1,7 @@
 // Uses the Keys page on three nodes with three shards and the disk engine, before and after the
 // kill of a leader that does not serve the page.
-import { afterAll, expect, test } from "vitest";
+import type { Browser } from "playwright-core";
+import { afterAll, expect, onTestFinished, test } from "vitest";
 import { connect } from "../../src/index.ts";
 import { Lab } from "../support/lab.ts";
 import { ProcessCluster } from "../support/process-cluster.ts";
@@ -12,7 +13,11 @@ const ALL_COLD = new URL("../support/all-cold.mjs", import.meta.url).href;
 const PADDING = "x".repeat(2000);
 
 const lab = new Lab();
-afterAll(() => lab.close());
+let browser: Browser | undefined;
+afterAll(async () => {
+  await browser?.close();
+  await lab.close();
+});
 
 test.skipIf(lacksBrowser)("browses, edits and deletes keys through a failover", async () => {
   const cluster = await ProcessCluster.start(lab, {
@@ -21,13 +26,12 @@ test.skipIf(lacksBrowser)("browses, edits and deletes keys through a failover", 
     flags: ["--engine", "disk"],
     nodeOptions: ["--import", ALL_COLD],
   });
-  const browser = await openBrowser();
-  lab.onClose(() => browser.close());
+  browser = await openBrowser();
   const ids = await cluster.refreshIds();
   const victim = ids.indexOf((await cluster.shards(0))[0]!.leader);
   const serving = cluster.others(victim)[0]!;
   const db = await connect(`kvorum://127.0.0.1:${cluster.nodes[serving]!.port}`);
-  lab.onClose(() => db.close());
+  onTestFinished(() => db.close());
   const strings = Array.from({ length: 600 }, (_, at) => `${at % 2 ? "odd" : "even"}:${at}`);
   await Promise.all(strings.map((name) => db.command("SET", name, PADDING)));
   // The slots of these keys are 3300, 7365, 11298 and 15495, so each shard has one.

@@ -1,6 +1,6 @@
 // Tests that the Keys page changes only what it shows, also if other clients write the same keys.
 import type { Browser, Page } from "playwright-core";
-import { afterAll, beforeAll, beforeEach, describe, expect, test } from "vitest";
+import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, test } from "vitest";
 import { filterOf, prefixOf } from "../../dashboard/src/key-filter.ts";
 import { connect, type Database } from "../../src/index.ts";
 import { KvorumServer } from "../support/kvorum-server.ts";
@@ -44,8 +44,11 @@ describe.skipIf(lacksBrowser)("the Keys page", () => {
     await page.unrouteAll();
     await page.goto("about:blank");
     await db.command("FLUSHALL");
+  });
+  afterEach(() => {
     // The browser logs each rejected request.
-    expect(problems.splice(0).filter((text) => !text.includes("Failed to load"))).toEqual([]);
+    const errors = problems.splice(0).filter((text) => !text.includes("Failed to load"));
+    if (errors.length > 0) throw new Error(errors.join("\n"));
   });
   afterAll(async () => {
     await browser?.close();
@@ -78,6 +81,7 @@ describe.skipIf(lacksBrowser)("the Keys page", () => {
       }
       await keys.open("bytes=!");
       await keys.seen("not valid base64");
+      expect(await keys.button("New key").count()).toBe(0);
     });
 
     test("can name every key", async () => {
@@ -96,7 +100,7 @@ describe.skipIf(lacksBrowser)("the Keys page", () => {
   });
 
   describe("an edit", () => {
-    test("is canceled by the button beside Save and by Escape, but not by an input method", async () => {
+    test("ends with the button beside Save or Escape, but not with an input method", async () => {
       await db.command("HSET", "h", "a", "stored");
       await keys.open("key=h");
       await keys.edit("a", "Value", "abandoned");
@@ -152,6 +156,24 @@ describe.skipIf(lacksBrowser)("the Keys page", () => {
       await keys.edit("a", "Value", "new");
       await keys.saveRow();
       expect(await db.command("HMGET", "h", "a", "hits")).toEqual(["new", "2"]);
+    });
+
+    test("needs only the documented permissions for its own prefix", async () => {
+      const rules = ["~app:*", "+@read", "+@transaction", "+hset"];
+      await db.command("ACL", "SETUSER", "app", "on", ">pw", ...rules);
+      await db.command("HSET", "app:h", "a", "old");
+      await page.route("**/v1/transaction*", async (route) => {
+        await db.command("HINCRBY", "app:h", "hits", 1);
+        const authorization = `Basic ${btoa("app:pw")}`;
+        await route.continue({ headers: { ...route.request().headers(), authorization } });
+      });
+      await keys.open("key=app:h");
+      await keys.edit("a", "Value", "new");
+      await keys.saveRow();
+      expect(await db.command("HGET", "app:h", "a")).toBe("new");
+      await keys.button("Remove", keys.row("a")).click();
+      await keys.button("Remove", keys.dialog).press("Enter");
+      await keys.dialog.getByText("permission to run HDEL").waitFor();
     });
 
     test("of a busy key fails if its field changes just before the commit", async () => {

@@ -47,7 +47,7 @@ function textOf({ action, keys, bytes, done, end }: Run): string {
   };
   const text = keysText(keys) + suffixes[action];
   // The request that failed may have changed more keys.
-  if (end === "failed") return `At least ${text}`;
+  if (end === "failed") return `${text}, and possibly more,`;
   return end === "stopped" ? `${text}; stopped at ${Math.floor(done * 100)}%` : text;
 }
 
