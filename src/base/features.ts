@@ -63,6 +63,7 @@ export const LEVELS = [
       "defaultDialect",
       "txnSessions",
       "scanWithUsage",
+      "nodeTokens",
     ],
   },
 ] as const;

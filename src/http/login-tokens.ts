@@ -117,13 +117,20 @@ export class LoginTokens {
         shared.finally(() => timer.cancel()).then(resolve, reject);
       });
     }
-    return this.#sign(own, user, SHORT_LIVED_MS);
+    return this.#sign(own, user, SHORT_LIVED_MS, this.#server.level.supports("nodeTokens"));
   }
 
-  #sign({ id, privateKey: key }: SigningKey, user: string, lifetimeMs: number): string {
+  #sign(
+    { id, privateKey: key }: SigningKey,
+    user: string,
+    lifetimeMs: number,
+    isForNodes = false,
+  ): string {
     const untilMs = this.#server.clock.wallMs() + lifetimeMs;
     const name = Buffer.from(user, "latin1").toString("base64url");
-    const signature = sign(null, this.#payloadOf(user, untilMs), key).toString("base64url");
+    const signature = sign(null, this.#payloadOf(user, untilMs, isForNodes), key).toString(
+      "base64url",
+    );
     return `${name}.${untilMs.toString(36)}.${id}.${signature}`;
   }
 
@@ -138,7 +145,9 @@ export class LoginTokens {
     const key = this.#findKey(id);
     if (key === null || Number.isNaN(untilMs)) return null;
     const bytes = Buffer.from(signature, "base64url");
-    if (!verify(null, this.#payloadOf(user, untilMs), key, bytes)) return null;
+    const isSigned = (isForNodes: boolean): boolean =>
+      verify(null, this.#payloadOf(user, untilMs, isForNodes), key, bytes);
+    if (!isSigned(false) && !isSigned(true)) return null;
     const loginDigest = this.#server.users.find(user)?.loginDigest;
     // Many texts decode to the same bytes, so revocation must use the canonical encoding.
     const prefix = bytes.toString("base64url").slice(0, SIGNATURE_PREFIX_LENGTH);
@@ -189,9 +198,14 @@ export class LoginTokens {
     return untilMs <= read.untilMs || read.signatures.has(signature);
   }
 
-  /** Returns the bytes to sign. They change if the password changes or the user is re-created. */
-  #payloadOf(user: string, untilMs: number): Buffer {
-    const loginDigest = this.#server.users.find(user)?.loginDigest;
+  /**
+   * Returns the bytes to sign. They change if the password changes or the user is re-created.
+   *
+   * @param isForNodes Whether no client gets the token. It then holds whatever `requirepass` is.
+   */
+  #payloadOf(user: string, untilMs: number, isForNodes: boolean): Buffer {
+    const account = this.#server.users.find(user);
+    const loginDigest = isForNodes ? account?.sharedLoginDigest : account?.loginDigest;
     return Buffer.from(JSON.stringify([user, untilMs, loginDigest]));
   }
 

@@ -9,7 +9,7 @@ import {
 import { remoteOf } from "./logins.ts";
 import { latestConsistencyOf } from "./routes/consistency.ts";
 import type { HttpCall } from "./route.ts";
-import { Problem } from "./problem.ts";
+import { Problem, throwIfError } from "./problem.ts";
 
 /** A command name followed by its arguments. */
 export type HttpCommand = readonly (string | Buffer)[];
@@ -73,6 +73,28 @@ export async function runWrite(
     server.services.pause?.holdsWrites === true || !server.node.report.allShardsHaveLeaders();
   if (mayWait) return runDedicated(call, database, args);
   return callTraced(call, sessionPool.writer(call.user, database, call.protocol), args);
+}
+
+/**
+ * Runs a command that changes users or settings. If the request has a `version`, that must list the
+ * current version of each of them, or `none` for one that does not exist.
+ *
+ * @param versionOf Converts the arguments of a `Precondition` to a version.
+ * @throws Problem
+ */
+export function runConditionally(
+  call: HttpCall<{ readonly version?: string | undefined }>,
+  args: HttpCommand,
+  versionOf: (name: string, current: string) => string,
+): Promise<ReplyValue> {
+  const expected = call.query.version?.split(",");
+  return inDedicatedSession(call, 0, async (client) => {
+    client.require(
+      (name, current) =>
+        expected?.includes(current === null ? "none" : versionOf(name, current)) ?? true,
+    );
+    return throwIfError(await callTraced(call, client, args));
+  });
 }
 
 /** Runs a command that may block. The wait is canceled if the client closes its sending side. */

@@ -110,6 +110,8 @@ export interface ReplyTarget extends ReplyRecipient {
   readonly isRemote?: boolean;
   /** The shards that a command on all keys applies to. Absent or null means all shards. */
   readonly shardScope?: readonly number[] | null;
+  /** Whether keys are removed from the reply of a `SCAN`, so its cursor must not reveal them. */
+  readonly hidesKeys?: boolean;
   /**
    * The client's options. With `noTouch`, its commands do not update the access statistics of keys.
    */

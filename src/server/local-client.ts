@@ -16,6 +16,7 @@ import {
 } from "../replica/reads/read-consistency.ts";
 import type { Session } from "./core/session.ts";
 import type { ErrorCause } from "./core/session-state.ts";
+import type { Precondition } from "./core/users.ts";
 
 /** The most bytes passed to the session at a time, as in a socket read. */
 const READ_BYTES_MAX = 256 * 1024;
@@ -238,6 +239,11 @@ export class LocalClient {
       if (key > 0) slot = slotOfKey(args.bytesAt(key));
     }
     state.tokenRequest = { fingerprint: encodeCommand([`${database}`, ...commands.flat()]), slot };
+  }
+
+  /** Makes later changes of users and settings conditional. */
+  require(precondition: Precondition): void {
+    this.#session.state.precondition = precondition;
   }
 
   /** Sends a command and resolves with its reply, which may be an error reply. */

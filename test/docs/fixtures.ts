@@ -340,7 +340,12 @@ export const FIXTURES: BlockTable<Fixture> = {
     "shard split": { before: confirms("shard split") },
   },
   "docs/operations/security.md": {
-    "SETUSER admin": { server: "kvorum server" },
+    "--preset admin": {
+      server: "kvorum server",
+      before({ environment }) {
+        Object.assign(environment, { ADMIN_PASSWORD: "first", ORDERS_PASSWORD: "second" });
+      },
+    },
     "administrative act": {
       output: async ({ terminals }) => (await terminals[0]!.waitFor(/^.*"orders".*\n/m))[0],
       varies: [/(?<="client":"[\d.]+:)\d+/],

@@ -7,6 +7,7 @@ import { itemsOf, textOf } from "../../resp/reply-reader.ts";
 import { type ConfirmFlags, addConfirmFlags, confirm, printResult } from "../confirm.ts";
 import { addConnectFlags, type ConnectFlags, withClient } from "../connect-flags.ts";
 import type { RespClient } from "../../client/resp-client.ts";
+import { rulesToApply, USER_PRESETS } from "../../server/core/user-presets.ts";
 import { isDisplayedRule } from "../../server/core/users.ts";
 import { textTable } from "../../terminal/text-table.ts";
 import { callOrThrow } from "../../client/replies.ts";
@@ -16,13 +17,23 @@ The rules are the same as for ACL SETUSER: on, off, ~KEYS, &CHANNELS, +COMMAND,
 -COMMAND, +@CATEGORY and reset. Put flags before the user name, because rules
 can also start with a hyphen. Users are replicated to all nodes.
 
+A preset replaces the user's permissions, and the rules are applied after it.
+
 Examples:
-  echo -n "$PASSWORD" | kvorum user set --password-stdin app on '~app:*' +@all
+  echo -n "$PASSWORD" |
+    kvorum user set --password-stdin --preset prefix --prefix app: app on
   kvorum user set app off`;
 
 interface ListedUser {
   readonly name: string;
   readonly rules: string;
+}
+
+interface SetFlags extends ConnectFlags {
+  readonly preset?: string;
+  readonly prefix?: string;
+  readonly passwordStdin: boolean;
+  readonly json: boolean;
 }
 
 /** Adds `kvorum user` with its subcommands. */
@@ -44,6 +55,8 @@ export function addUserCommand(program: Command): void {
     .summary("create or update a user")
     .argument("<name>", "user name")
     .argument("[rule...]", "ACL rules to apply")
+    .option("--preset <name>", `permissions: ${USER_PRESETS.map(({ name }) => name).join(", ")}`)
+    .option("--prefix <text>", "key prefix to which the preset is limited")
     .option("--password-stdin", "read a new password from standard input", false)
     .option("--json", "print the result as JSON", false)
     .addHelpText("after", SET_EXAMPLES)
@@ -63,14 +76,11 @@ export function addUserCommand(program: Command): void {
     });
 }
 
-async function setUser(
-  name: string,
-  rules: readonly string[],
-  flags: ConnectFlags & { readonly passwordStdin: boolean; readonly json: boolean },
-): Promise<void> {
+async function setUser(name: string, rules: readonly string[], flags: SetFlags): Promise<void> {
   const late = rules.find((rule) => rule.startsWith("--"));
   if (late !== undefined) throw new DbError("BAD_CONFIG", `${late} must come before the user name`);
-  const args = flags.passwordStdin ? [...rules, "resetpass", `>${await readPassword()}`] : rules;
+  const args = [...rulesToApply(flags.preset, flags.prefix), ...rules];
+  if (flags.passwordStdin) args.push("resetpass", `>${await readPassword()}`);
   await withClient(flags, async (client) => {
     await callOrThrow(client, "ACL", "SETUSER", name, ...args);
     const found = (await readUsers(client)).find((user) => user.name === name);

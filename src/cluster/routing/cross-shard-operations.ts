@@ -120,7 +120,7 @@ export async function runCrossShard(
 ): Promise<readonly QueuedOperation[]> {
   const { bytes, command, slots, target, sequence, isWrite } = operations[0]!;
   const isAllKeysRead = readsAllKeys(command.id);
-  const owners = slotOwnersOf(map, isAllKeysRead ? target.shardScope : null);
+  const owners = slotOwnersOf(map, isAllKeysRead ? target : undefined);
   let undeclared: UndeclaredKeys | null = null;
   if (typeof route === "string" && isWrite && hasOrigin(bytes, 0)) {
     const earlier = await gateway.findEarlierReply(bytes, owners);

@@ -1,6 +1,7 @@
 // This node's view of which shard owns each hash slot, and the routing of commands by it. It merges
 // the local replicas and the status updates of remote shards, and may be stale. If two sources
 // disagree, the higher version of the slot wins.
+import type { ReplyTarget } from "../../replica/reply-target.ts";
 import { NO_SLOT, SLOT_COUNT, slotOf } from "../../base/slot.ts";
 import { SYSTEM_SHARD, type MigratedSlots, type SlotOwnership } from "../../storage/ownership.ts";
 import type { RemoteShard } from "./remote-shard.ts";
@@ -229,11 +230,15 @@ function hasFixedKeys({ keys, id }: DataCommand): boolean {
 }
 
 /** Returns the view of a slot map for one cross-shard operation. */
-export function slotOwnersOf(map: SlotMap, shardScope?: readonly number[] | null): SlotOwners {
+export function slotOwnersOf(
+  map: SlotMap,
+  { shardScope, hidesKeys = false }: Pick<ReplyTarget, "shardScope" | "hidesKeys"> = {},
+): SlotOwners {
   return {
     shardOf: (slot) => map.ownerOf(slot),
     shards: shardScope ?? map.owners,
     isPartial: (shardScope ?? null) !== null,
+    hidesKeys,
     get version() {
       return map.version;
     },

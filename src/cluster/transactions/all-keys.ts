@@ -210,7 +210,8 @@ export class AllKeysReader {
       place = position === 0 ? limit : Math.min(position, limit);
       const isOver = part.indexOf(1, Math.floor(place / HASH_RANGE)) === -1;
       if (isOver) return scanReply("0", keys, withType);
-      if (keys.length > 0 || attempts === SCAN_RANGES_MAX) {
+      // If the cursor depended on matches, patterns could spell out the names of hidden keys.
+      if (keys.length > 0 || map.hidesKeys === true || attempts === SCAN_RANGES_MAX) {
         return scanReply(encodeScanCursor({ part: number, position: place }), keys, withType);
       }
     }

@@ -37,6 +37,8 @@ export interface SlotOwners {
    */
   readonly shards: readonly number[];
   readonly isPartial?: boolean;
+  /** See `ReplyTarget.hidesKeys`. */
+  readonly hidesKeys?: boolean;
   /** Increases when the slot map changes. */
   readonly version: number;
 }

@@ -215,6 +215,11 @@ export function isScanWithType(args: Args): boolean {
   return beginScan(args) === undefined && walk.withType;
 }
 
+/** Returns the index of the pattern of a `SCAN` call, or 0 if it has none or is invalid. */
+export function scanPatternAt(args: Args): number {
+  return beginScan(args) === undefined ? walk.patternIndex : 0;
+}
+
 /** Returns the slot at which a `SCAN` call starts, or `SLOT_COUNT` if it reads no keys. */
 export function scanSlotOf(args: Args): number {
   return spanOf(args)?.slot ?? SLOT_COUNT;

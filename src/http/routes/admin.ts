@@ -1,13 +1,11 @@
-// Administrative endpoints for INFO, the slow log, clients, settings and users. Each runs the
+// Administrative endpoints for INFO, the slow log, clients and settings. Each runs the
 // corresponding RESP command and requires its permission.
 import * as z from "zod";
 import type { ReplyValue } from "../../resp/reply-reader.ts";
-import { isDisplayedRule } from "../../server/core/users.ts";
 import { itemsOf, jsonOf, textOf, argOf, argSchema } from "../json-values.ts";
-import { internalUserName } from "../logins.ts";
 import { throwIfError, Problem } from "../problem.ts";
 import { type HttpCall, pathParameter, route, type HttpRoute } from "../route.ts";
-import { runCommand } from "../run-command.ts";
+import { runCommand, runConditionally } from "../run-command.ts";
 
 const texts = z.record(z.string(), z.string());
 
@@ -163,6 +161,7 @@ const describedSettings = route({
       isOldName: z.boolean().describe("The setting is an alias that is kept for compatibility"),
       name: z.string(),
       value: z.string().describe("Empty for secrets"),
+      version: z.string().describe("Changes with the value"),
       summary: z.string(),
       source: z
         .string()
@@ -173,6 +172,7 @@ const describedSettings = route({
       scope: z.enum(["node", "cluster"]).describe("What a change through this API affects"),
       isLive: z.boolean().describe("Whether the setting can be changed at run time"),
       isSecret: z.boolean(),
+      isSize: z.boolean().describe("Whether the value can be a number of bytes"),
       isForeign: z.boolean().describe("Whether the setting exists only for Redis compatibility"),
     }),
   ),
@@ -189,6 +189,12 @@ const changeSettings = route({
   notes:
     "Cluster-wide settings are stored and apply to all nodes. Other settings apply to this node " +
     "until it stops. See `docs/reference/configuration.md`.",
+  query: z.object({
+    version: z
+      .string()
+      .optional()
+      .describe("The expected versions of the settings, separated by commas. Others fail with 412"),
+  }),
   // A record would drop this name.
   body: z.preprocess(
     (body, check) => {
@@ -202,56 +208,9 @@ const changeSettings = route({
   example: `-X PATCH -d '{"maxmemory": "1gb"}' $URL/v1/settings`,
   run: async (call) => {
     const pairs = Object.entries(call.body).flatMap(([name, value]) => [name, argOf(value)]);
-    await runOrThrow(call, "CONFIG", "SET", ...pairs);
-  },
-});
-
-const users = route({
-  method: "GET",
-  path: "/v1/users",
-  group: "Users",
-  summary: "List users and their ACL rules, without passwords",
-  response: z.array(z.object({ name: z.string(), rules: z.array(z.string()) })),
-  example: "$URL/v1/users",
-  run: async (call) => {
-    const lines = itemsOf(await runOrThrow(call, "ACL", "LIST")).map(textOf);
-    return lines.map((line) => {
-      const [, name, ...rules] = line.split(" ");
-      return { name, rules: rules.filter(isDisplayedRule) };
-    });
-  },
-});
-
-const putUser = route({
-  method: "PUT",
-  path: "/v1/users/{name}",
-  group: "Users",
-  summary: "Create or update a user with ACL SETUSER rules",
-  notes:
-    "The rules are added to the user's existing rules. To replace those, start with " +
-    "`reset`. The status is 201 if the user was created.",
-  body: z.object({ rules: z.array(z.string().min(1)) }),
-  response: "none",
-  creates: true,
-  example: `-X PUT -d '{"rules": ["on", ">secret", "~cart:*", "+@read"]}' $URL/v1/users/ada`,
-  run: async (call) => {
-    const name = pathParameter(call.request);
-    const isNew = call.context.server.users.find(internalUserName(name)) === undefined;
-    await runOrThrow(call, "ACL", "SETUSER", name, ...call.body.rules);
-    if (isNew) call.reply.code(201);
-  },
-});
-
-const deleteUser = route({
-  method: "DELETE",
-  path: "/v1/users/{name}",
-  group: "Users",
-  summary: "Delete a user and close that user's connections",
-  response: "none",
-  example: "-X DELETE $URL/v1/users/ada",
-  run: async (call) => {
-    const deleted = await runOrThrow(call, "ACL", "DELUSER", pathParameter(call.request));
-    if (textOf(deleted) === "0") throw new Problem("NOT_FOUND", "there is no such user");
+    await runConditionally(call, ["CONFIG", "SET", ...pairs], (name, value) =>
+      call.context.settings.versionOf(name, value),
+    );
   },
 });
 
@@ -264,7 +223,4 @@ export const adminRoutes: readonly HttpRoute[] = [
   settings,
   describedSettings,
   changeSettings,
-  users,
-  putUser,
-  deleteUser,
 ];

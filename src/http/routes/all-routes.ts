@@ -16,6 +16,7 @@ import { prefixRoute } from "./prefix.ts";
 import { queueRoutes } from "./queues.ts";
 import { shardRoutes } from "./shards.ts";
 import { transferRoutes } from "./transfers.ts";
+import { userRoutes } from "./users.ts";
 import { openApiRoute } from "./openapi.ts";
 
 /** The endpoints that the server registers. Add an endpoint here to serve and document it. */
@@ -32,6 +33,7 @@ export const allRoutes: readonly HttpRoute[] = [
   ...shardRoutes,
   ...transferRoutes,
   ...adminRoutes,
+  ...userRoutes,
   ...performanceRoutes,
   ...loginRoutes,
   ...healthRoutes,

@@ -89,7 +89,9 @@ function getKeys(session: Session, args: Args, reply: ReplyWriter): void {
   else if (!isSlot(slot) || count < 0) reply.error(BAD_SLOT_OR_COUNT);
   else {
     const keys = unlessCorrupt(() =>
-      session.server.node.keysInSlot(slot, Math.min(count, SLOT_KEYS_MAX)),
+      session.server.node
+        .keysInSlot(slot, Math.min(count, SLOT_KEYS_MAX))
+        .filter((key) => session.state.user.maySee(key)),
     );
     if (keys === null) reply.error(CORRUPT_VALUE_ERROR);
     else reply.array(keys.length);

@@ -1,4 +1,5 @@
 // CONFIG GET, SET, RESETSTAT and REWRITE, implemented on the parameter table.
+import { DbError } from "../../base/errors.ts";
 import { globMatches } from "../../commands/glob.ts";
 import { wrongArity } from "../../commands/errors.ts";
 import type { Args } from "../../resp/args.ts";
@@ -32,6 +33,7 @@ import { container, echoed, argumentText } from "./family.ts";
  * reached all worker processes of this host.
  */
 const DEFERRED = "later";
+const CHANGED = "CHANGED the setting's current version does not satisfy the precondition";
 const VALUE_BYTES_MAX = 4096;
 export const NO_REWRITE: string =
   "ERR CONFIG REWRITE is not supported. To persist a setting, add it to the file passed with " +
@@ -126,6 +128,10 @@ function change(
   reply: ReplyWriter,
 ): string {
   const { server } = session;
+  const { precondition } = session.state;
+  const isOutdated = ({ parameter: { name, get: valueOf } }: Assignment): boolean =>
+    precondition?.(name, valueOf(server)) === false;
+  if (given.some(isOutdated)) return CHANGED;
   const isShared = ({ parameter }: Assignment): boolean => parameter.isShared === true;
   const shared = given.filter(isShared);
   const isAllWorkers = appliesToAllWorkers(session, reply);
@@ -141,8 +147,11 @@ function change(
     const { name } = (shared[0] ?? forwarded[0]!).parameter;
     return failed(name, `${what} cannot be changed inside a transaction`);
   }
+  const check = (): void => {
+    if (shared.some(isOutdated)) throw new DbError("REFUSED", CHANGED);
+  };
   runAdminOperation(session, subject, async () => {
-    if (shared.length > 0) await server.get(SharedSettings).change(shared);
+    if (shared.length > 0) await server.get(SharedSettings).change(shared, check);
     const local = given.filter((each) => !isShared(each));
     const failure = errorOf(setParameters(server, local));
     const error =

@@ -67,9 +67,10 @@ export class SharedSettings implements FeaturePart {
    * Sets parameters on all nodes. Resolves when the change is durable and applied on this node.
    *
    * @param assignments Assignments whose values the caller has already validated.
+   * @param check Throws to cancel the change. The values that it sees are those that are replaced.
    * @throws DbError with the text of an error reply.
    */
-  async change(assignments: readonly Assignment[]): Promise<void> {
+  async change(assignments: readonly Assignment[], check?: () => void): Promise<void> {
     const { level, systemData } = this.#server;
     const isTooNew = ({ parameter: { requires, get }, text }: Assignment): boolean =>
       requires !== undefined && !level.supports(requires) && text !== get(this.#server);
@@ -83,9 +84,12 @@ export class SharedSettings implements FeaturePart {
       ({ parameter, text }) =>
         parameter.awaitsAllNodes === true && this.#values.get(storedNameOf(parameter)) !== text,
     );
-    await systemData.update(SETTINGS_NAME, (present) =>
-      encodeSettings([...decodeSettings(present), ...wanted].filter(([name]) => isKept(name))),
-    );
+    await systemData.update(SETTINGS_NAME, (present) => {
+      check?.();
+      return encodeSettings(
+        [...decodeSettings(present), ...wanted].filter(([name]) => isKept(name)),
+      );
+    });
     this.#unstored = this.#unstored.filter(({ parameter }) => isKept(qualified(parameter, "")));
     this.#apply();
     if (awaited !== undefined) await this.#awaitAllNodes(awaited.parameter.name);

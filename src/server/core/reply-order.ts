@@ -10,6 +10,10 @@ import { errorCodeIn } from "../../resp/error-replies.ts";
 export const BACKPRESSURE_CHECK_INTERVAL = 32;
 /** The value for "no sequence number". */
 const NONE = -1;
+const ARRAY = 0x2a;
+
+/** Rewrites an encoded reply that is an array. */
+export type ReplyFilter = (reply: Uint8Array) => Uint8Array;
 
 /** Tracks a session's issued and answered sequence numbers, and stores its parked replies. */
 export class ReplyOrder {
@@ -23,6 +27,8 @@ export class ReplyOrder {
   /** The sequence number whose reply is suppressed by `CLIENT REPLY SKIP`. */
   #skipped = NONE;
   #parked: Map<number, Uint8Array> | null = null;
+  /** The filters of unanswered operations by sequence number, or null if there are none. */
+  #filters: Map<number, ReplyFilter> | null = null;
   /** The total size of the parked replies. */
   parkedBytes = 0;
   /** The sequence number that was passed to `watch`. */
@@ -42,11 +48,11 @@ export class ReplyOrder {
   }
 
   /**
-   * Whether all operations are answered and no reply is to be skipped, so that a read can write its
-   * reply directly.
+   * Whether all operations are answered and no reply is to be skipped or filtered, so that a read
+   * can write its reply directly.
    */
   get canReplyDirectly(): boolean {
-    return this.issued === this.answered && this.#skipped === NONE;
+    return this.issued === this.answered && this.#skipped === NONE && this.#filters === null;
   }
 
   /**
@@ -62,19 +68,21 @@ export class ReplyOrder {
   renumber(): number {
     if (this.#skipped === this.answered) this.#skipped++;
     if (this.#watched === this.answered) this.#watched++;
+    const filter = this.#takeFilter(this.answered);
+    if (filter !== undefined) this.filterNext(filter);
     this.answered++;
     return this.issued++;
   }
 
-  /** Whether this operation's reply is next in order and is not skipped. */
+  /** Whether this operation's reply is next in order and is not skipped or filtered. */
   isDirectNext(sequence: number): boolean {
-    return sequence === this.answered && sequence !== this.#skipped;
+    return sequence === this.answered && sequence !== this.#skipped && this.#filters === null;
   }
 
   /** Whether the replies of this and all later operations can be written directly, in order. */
   isDirectFrom(sequence: number): boolean {
     const isPlain = this.#skipped === NONE && this.#parked === null && this.#watched === NONE;
-    return isPlain && sequence === this.answered;
+    return isPlain && this.#filters === null && sequence === this.answered;
   }
 
   /** Records that the next `count` replies were written. Valid only after {@link isDirectFrom}. */
@@ -91,6 +99,30 @@ export class ReplyOrder {
   /** Suppresses the reply of the next operation. */
   skipNext(): void {
     this.#skipped = this.issued;
+  }
+
+  /** Passes the reply of the next operation through a filter, unless it is an error. */
+  filterNext(filter: ReplyFilter): void {
+    (this.#filters ??= new Map()).set(this.issued, filter);
+  }
+
+  get hasFilters(): boolean {
+    return this.#filters !== null;
+  }
+
+  #takeFilter(sequence: number): ReplyFilter | undefined {
+    const filter = this.#filters?.get(sequence);
+    if (this.#filters?.delete(sequence) === true && this.#filters.size === 0) this.#filters = null;
+    return filter;
+  }
+
+  #applyFilter(sequence: number, writer: RespWriter): void {
+    const filter = this.#takeFilter(sequence);
+    const reply = writer.bytes.subarray(this.replyStart, writer.length);
+    if (filter === undefined || writer.overflowed || reply[0] !== ARRAY) return;
+    const filtered = filter(reply);
+    writer.truncate(this.replyStart);
+    writer.raw(filtered);
   }
 
   cancelSkip(): void {
@@ -121,6 +153,7 @@ export class ReplyOrder {
    * that follow it are appended, and the result is true. Otherwise it is parked.
    */
   end(sequence: number, writer: RespWriter): boolean {
+    if (this.#filters !== null) this.#applyFilter(sequence, writer);
     if (sequence === this.#watched) {
       this.#watched = NONE;
       this.#onWatched?.(errorCodeIn(writer.bytes.subarray(this.replyStart, writer.length)));

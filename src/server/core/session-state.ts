@@ -7,7 +7,7 @@ import { isScripted } from "../../commands/internal/script.ts";
 import type { Args } from "../../resp/args.ts";
 import { LIBRARY_CONNECTION_NAME, LIBRARY_NAME } from "../../resp/library-name.ts";
 import { SLOT_COUNT } from "../../base/slot.ts";
-import { UNRESTRICTED_USER, type SessionUser } from "./users.ts";
+import { UNRESTRICTED_USER, type Precondition, type SessionUser } from "./users.ts";
 import {
   DEFAULT_READ_CONSISTENCY,
   type ReadConsistency,
@@ -78,6 +78,11 @@ export class SessionState {
    * condition no longer holds. `slot` is that of the request's first key.
    */
   tokenRequest: { readonly fingerprint: Uint8Array; readonly slot: number } | null = null;
+  /**
+   * The condition of an HTTP request for `ACL SETUSER`, `ACL DELUSER` and `CONFIG SET`. If there is
+   * one, a change must also leave an administrator.
+   */
+  precondition: Precondition | null = null;
   /** Whether the connection has requested the topology, so that `--redirect auto` redirects it. */
   hasRequestedTopology = false;
   /** Whether the connection has sent `CLUSTER INFO`, as some cluster clients do on connecting. */

@@ -99,6 +99,10 @@ export class Session implements ConnectionHandler, ReplyTarget {
     return masterScopeOf(this)?.shards.map(({ number }) => number) ?? null;
   }
 
+  get hidesKeys(): boolean {
+    return this.order.hasFilters;
+  }
+
   get closed(): boolean {
     return this.#closed;
   }

@@ -87,11 +87,16 @@ export class SystemData extends RawReplyTarget {
    * changes concurrently, `compute` is called again, so that no update is lost. After
    * `ATTEMPTS_MAX` conflicts, it throws `REFUSED`.
    */
-  async update(name: string, compute: (current: string | null) => string | null): Promise<void> {
+  async update(
+    name: string,
+    compute: (current: string | null) => string | null | Promise<string | null>,
+  ): Promise<void> {
     this.#requireLoaded();
     for (let attempt = 0; attempt < ATTEMPTS_MAX; attempt++) {
       const current = this.get(name);
-      if (await this.compareAndSet(name, current, compute(current))) return;
+      const computed = compute(current);
+      const value = computed instanceof Promise ? await computed : computed;
+      if (await this.compareAndSet(name, current, value)) return;
     }
     throw new DbError("REFUSED", "ERR the same setting is being changed concurrently, try again");
   }

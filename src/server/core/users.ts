@@ -44,6 +44,13 @@ export function areUsersLoaded({ systemData, users }: Session["server"]): boolea
   return systemData.isLoaded && !users.isConfiguring;
 }
 
+/**
+ * Decides whether a user or a setting may be changed, atomically with the change.
+ *
+ * @param current The value of the setting, or the version of the user. Null if there is no user.
+ */
+export type Precondition = (name: string, current: string | null) => boolean;
+
 /** A command with its arguments. */
 export interface CommandLine {
   readonly entry: CommandEntry;
@@ -67,6 +74,8 @@ export interface SessionUser {
   readonly incarnation: string;
   /** Summarizes the user's credentials. An authentication stays valid while it is unchanged. */
   readonly loginDigest: string;
+  /** Like `loginDigest`, but without `requirepass`, which can differ between nodes. */
+  readonly sharedLoginDigest: string;
   /** Whether the user is enabled and the password is correct. Unlike AUTH, it is not throttled. */
   accepts(password: Uint8Array): boolean;
   /** Whether one of the user's selectors allows both the command `by` and reading all keys. */
@@ -79,6 +88,8 @@ export interface SessionUser {
    * @param by If it is given, the same selector must also allow this command.
    */
   mayRead(key: Uint8Array, by?: CommandLine): boolean;
+  /** Whether the user may learn that a key exists, because it has any access to it. */
+  maySee(key: Uint8Array): boolean;
   mayAccessChannel(channel: string, isPattern: boolean): boolean;
 }
 
@@ -109,6 +120,8 @@ export interface Users {
    */
   configure(configuration: UserConfiguration): Promise<void>;
   find(name: string): SessionUser | undefined;
+  /** Returns all users as `ACL LIST` does, each with the version for a `Precondition`. */
+  list(): { name: string; rules: string[]; version: string }[];
   /** Sends an error, closes the connection and returns true if protected mode refuses it. */
   refuses(connection: Connection): boolean;
   /** Assigns the initial user to a new session. */
@@ -131,8 +144,10 @@ export interface Users {
   /**
    * Returns the error reply if the user may not run a command on its keys, or null if it is
    * allowed.
+   *
+   * @param isNested Whether a transaction or a script runs the command.
    */
-  permissionErrorFor(user: SessionUser, args: Args): string | null;
+  permissionErrorFor(user: SessionUser, args: Args, isNested?: boolean): string | null;
   /**
    * Returns the permission that a user lacks for a command that a script calls, and records the
    * denial in ACL LOG. Returns null if the command is allowed.
@@ -156,10 +171,12 @@ export const UNRESTRICTED_USER: SessionUser = {
   unavailableError: null,
   incarnation: "",
   loginDigest: "",
+  sharedLoginDigest: "",
   accepts: () => true,
   mayReadAll: () => true,
   mayUsePrefixes: () => true,
   mayRead: () => true,
+  maySee: () => true,
   mayAccessChannel: () => true,
 };
 
@@ -171,6 +188,7 @@ export const NO_USERS: Users = {
   isConfiguring: false,
   configure: () => Promise.reject(new Error("this server does not support users")),
   find: (name) => (name === DEFAULT_USER ? UNRESTRICTED_USER : undefined),
+  list: () => [],
   refuses: () => false,
   assignInitialUser: ({ state }) => state.setUser(UNRESTRICTED_USER, true),
   delaysSetup: () => false,

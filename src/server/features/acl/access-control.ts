@@ -13,6 +13,7 @@ import type { FeaturePart } from "../../core/feature.ts";
 import { deferReply } from "../../core/deferred-replies.ts";
 import {
   DEFAULT_USER,
+  type Precondition,
   type UserConfiguration,
   type Users,
   type LoginReplyWriter,
@@ -30,7 +31,7 @@ import { type AclDenial, aclDenialOf } from "./acl-denial.ts";
 import type { NodeDetail } from "../../report/cluster-report.ts";
 import { NODE_STOPPING } from "../../../resp/error-replies.ts";
 import { failUncheckedLogin, SetupGate } from "./setup-gate.ts";
-import { isDefaultDefined, storeUsers } from "./configured-users.ts";
+import { INITIAL_RULES, isDefaultDefined, storeUsers } from "./configured-users.ts";
 
 /** The prefix of user records in the system data. */
 const PREFIX = "user:";
@@ -55,6 +56,12 @@ const NODE_PASSWORD = "requirepass";
 /** The prefix of the stored rule that contains a user's `incarnation`. The stored text is fixed. */
 const INCARNATION_PREFIX = "life:";
 const INCARNATION_BYTES = 8;
+/** The prefix of a stored rule that only changes the record. It is ignored as an unknown rule. */
+const MARK_PREFIX = "mark:";
+const USER_CHANGED = "CHANGED the user's current version does not satisfy the precondition";
+const LAST_ADMINISTRATOR =
+  "ERR this would lock out the last administrator. First give another user full access and a " +
+  "password";
 
 /**
  * The server's users. An `AclUser` in use is replaced instead of modified when its rules change.
@@ -104,6 +111,13 @@ export class AccessControl implements FeaturePart, Users {
 
   find(name: string): AclUser | undefined {
     return this.#users.get(name);
+  }
+
+  list(): ReturnType<Users["list"]> {
+    return this.users.map((user) => {
+      const { name, version } = user;
+      return { name, rules: user.toRules().flatMap((rule) => rule.split(" ")), version };
+    });
   }
 
   /**
@@ -225,19 +239,19 @@ export class AccessControl implements FeaturePart, Users {
     this.onSystemData(new Set());
   }
 
-  permissionErrorFor(user: AclUser, args: Args): string | null {
+  permissionErrorFor(user: AclUser, args: Args, isNested = false): string | null {
     const entry = this.#server.findCommand(args);
     if (entry === undefined) return `ERR Command '${args.text(0)}' not found`;
     if (args.count < entry.argumentsMin || args.count > entry.argumentsMax) {
       return wrongArity(entry.name);
     }
-    return user.isUnlimited ? null : (aclDenialOf(user, entry, args)?.error ?? null);
+    return user.isUnlimited ? null : (aclDenialOf(user, entry, args, isNested)?.error ?? null);
   }
 
   checkInScript(user: AclUser, args: Args): AclDenial["reason"] | null {
-    if (this.permissionErrorFor(user, args) === null) return null;
+    if (this.permissionErrorFor(user, args, true) === null) return null;
     const entry = this.#server.findCommand(args);
-    const rejection = entry === undefined ? null : aclDenialOf(user, entry, args);
+    const rejection = entry === undefined ? null : aclDenialOf(user, entry, args, true);
     if (rejection === null) return "command";
     const { reason, object } = rejection;
     const denial = { reason, object, username: user.name, context: "lua", client: "" } as const;
@@ -276,8 +290,12 @@ export class AccessControl implements FeaturePart, Users {
    * @throws DbError `BAD_RULE`, with the error reply, if a rule is invalid. Nothing is changed
    *   then. It can also throw the errors of `SystemData.update`.
    */
-  setUser(name: string, rules: readonly string[]): Promise<void> {
-    return this.#storeUser(name, rules, false);
+  setUser(
+    name: string,
+    rules: readonly string[],
+    precondition: Precondition | null = null,
+  ): Promise<void> {
+    return this.#storeUser(name, rules, false, precondition);
   }
 
   async configure(configuration: UserConfiguration): Promise<void> {
@@ -320,9 +338,14 @@ export class AccessControl implements FeaturePart, Users {
   }
 
   /** @param isConfigured If true, `nopass` does not remove the password of `requirepass`. */
-  async #storeUser(name: string, rules: readonly string[], isConfigured: boolean): Promise<void> {
+  async #storeUser(
+    name: string,
+    rules: readonly string[],
+    isConfigured: boolean,
+    precondition: Precondition | null = null,
+  ): Promise<void> {
     let removesPassword = false;
-    await this.#server.systemData.update(`${PREFIX}${name}`, (present) => {
+    await this.#change(name, precondition, (present) => {
       const user = this.#buildUser(name, present);
       const wasOn = user.isOn;
       for (const rule of rules) {
@@ -352,6 +375,49 @@ export class AccessControl implements FeaturePart, Users {
     if (removesPassword) this.setPassword("");
   }
 
+  /** Replaces a user's record. With a precondition, the change must also leave an administrator. */
+  #change(
+    name: string,
+    precondition: Precondition | null,
+    compute: (present: string | null) => string | null,
+  ): Promise<void> {
+    const { systemData } = this.#server;
+    if (precondition === null) return systemData.update(PREFIX + name, compute);
+    return systemData.update(PREFIX + name, async (present) => {
+      const before = this.#buildUser(name, present);
+      const exists = present !== null || name === DEFAULT_USER;
+      if (!precondition(name, exists ? before.version : null))
+        throw new DbError("REFUSED", USER_CHANGED);
+      const text = compute(present);
+      const after = this.#buildUser(name, text);
+      // An administrator who never had a password logs in with a certificate.
+      const remains = after.isAdministrator && (after.hasCredential || !before.hasCredential);
+      if (before.isAdministrator && !remains) await this.#relyOnOtherAdministrator(name);
+      return text;
+    });
+  }
+
+  /**
+   * Marks the record of another administrator, so that a concurrent change of it starts over.
+   * Two administrators who remove each other therefore cannot both succeed.
+   */
+  async #relyOnOtherAdministrator(leaving: string): Promise<void> {
+    const { systemData, random } = this.#server;
+    const canLogIn = (user: AclUser): boolean => user.isAdministrator && user.hasCredential;
+    for (const { name } of this.users.filter((user) => user.name !== leaving && canLogIn(user))) {
+      let isMarked = false;
+      await systemData.update(PREFIX + name, (text) => {
+        isMarked = canLogIn(this.#buildUser(name, text));
+        if (!isMarked) return text;
+        const rules = text === null ? INITIAL_RULES : (JSON.parse(text) as string[]);
+        const mark = MARK_PREFIX + randomHex(random, INCARNATION_BYTES);
+        return JSON.stringify([...rules.filter((rule) => !rule.startsWith(MARK_PREFIX)), mark]);
+      });
+      if (isMarked) return;
+    }
+    throw new DbError("REFUSED", LAST_ADMINISTRATOR);
+  }
+
   /** Whether this node or another member has a non-loopback address, and protected mode is on. */
   #needsPassword(): boolean {
     const { node } = this.#server;
@@ -361,10 +427,10 @@ export class AccessControl implements FeaturePart, Users {
   }
 
   /** Deletes a user on all nodes. Returns false if the user does not exist. */
-  async removeUser(name: string): Promise<boolean> {
+  async removeUser(name: string, precondition: Precondition | null = null): Promise<boolean> {
     let existed = false;
     // Go through the log even if the user is unknown here, because this node may be lagging.
-    await this.#server.systemData.update(`${PREFIX}${name}`, (present) => {
+    await this.#change(name, precondition, (present) => {
       existed = present !== null;
       return null;
     });
@@ -372,10 +438,10 @@ export class AccessControl implements FeaturePart, Users {
   }
 
   /** Removes users in order, and returns how many of them existed. */
-  async removeUsers(names: readonly string[]): Promise<number> {
+  async removeUsers(names: readonly string[], precondition: Precondition | null): Promise<number> {
     let removed = 0;
     const remove = async (name: string): Promise<void> => {
-      if (await this.removeUser(name)) removed++;
+      if (await this.removeUser(name, precondition)) removed++;
     };
     await runChangeSteps(names.map((name) => () => [remove(name)]));
     return removed;

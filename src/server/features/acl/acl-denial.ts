@@ -1,12 +1,22 @@
 // Checks a command and its keys and channels against a user's ACL selectors.
 import type { Args } from "../../../resp/args.ts";
 import type { CommandEntry } from "../../core/command-entry.ts";
+import { listsOtherKeys } from "./key-listing.ts";
 import { KeyAccess, type Selector } from "./selector.ts";
 import { allKeysAccessOf, derivingOption, findTouchedKey } from "./touched-keys.ts";
 import type { AclUser } from "./user.ts";
 
 const KEY_DENIED = "NOPERM No permissions to access a key";
 const CHANNEL_DENIED = "NOPERM No permissions to access a channel";
+
+const LISTING: AclDenial = {
+  reason: "key",
+  object: "*",
+  index: 1,
+  error:
+    "NOPERM in a transaction, the pattern of KEYS or SCAN must start with one of the user's key " +
+    "prefixes",
+};
 
 /** Describes the permission that a user lacks. */
 export interface AclDenial {
@@ -22,12 +32,20 @@ export interface AclDenial {
 /**
  * Returns null if one of the user's selectors allows the whole command. Otherwise returns the
  * denial of the selector that allowed the most arguments.
+ *
+ * @param isNested Whether a transaction or a script runs the command. Its reply may then be stored
+ *   or used where it cannot be filtered.
  */
-export function aclDenialOf(user: AclUser, entry: CommandEntry, args: Args): AclDenial | null {
+export function aclDenialOf(
+  user: AclUser,
+  entry: CommandEntry,
+  args: Args,
+  isNested = false,
+): AclDenial | null {
   let nearest: AclDenial | null = null;
   for (const selector of user.selectors) {
     const denial = denialBy(selector, user, entry, args);
-    if (denial === null) return null;
+    if (denial === null) return isNested && listsOtherKeys(user, entry, args) ? LISTING : null;
     if (nearest === null || denial.index >= nearest.index) nearest = denial;
   }
   return nearest;

@@ -11,7 +11,7 @@ import { AclUser, hashPassword, joinSelectors, redactedRule } from "./user.ts";
 /** A record's value is the ID of the node that wrote it, a space, and the definition's digest. */
 const PREFIX = "configured-user:";
 /** CONFIG REWRITE and ACL LIST show these rules for a default user that was never changed. */
-const INITIAL_RULES = ["on", "nopass", "~*", "&*", "+@all"];
+export const INITIAL_RULES: readonly string[] = ["on", "nopass", "~*", "&*", "+@all"];
 /** Followed by the digest of all records, for each set of definitions that was replaced. */
 const REPLACED_PREFIX = "replaced-users:";
 

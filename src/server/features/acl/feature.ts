@@ -8,14 +8,14 @@ import type { Args } from "../../../resp/args.ts";
 import type { ReplyWriter } from "../../../resp/reply-writer.ts";
 import { live, hostWide, tunable } from "../../config/parameter.ts";
 import { readInteger } from "../../config/values.ts";
-import type { CommandEntry } from "../../core/command-entry.ts";
-import type { Feature, PermissionCheckTime } from "../../core/feature.ts";
+import type { Feature } from "../../core/feature.ts";
 import { MUST_HAVE_PASSWORD } from "../../loopback.ts";
 import { AccessControl } from "./access-control.ts";
 import type { AccessLogEntry } from "./access-log.ts";
 import { authCommands } from "./auth.ts";
-import { joinSelectors, randomHex, redactedRule, type AclUser, userOf } from "./user.ts";
+import { joinSelectors, randomHex, redactedRule, type AclUser } from "./user.ts";
 import { aclDenialOf } from "./acl-denial.ts";
+import { checkPermissions } from "./check-permissions.ts";
 import { commandsIn, type Selector } from "./selector.ts";
 import { argsFrom } from "../../../resp/args-builder.ts";
 import { writeAuditRecord } from "../../core/audit.ts";
@@ -82,7 +82,7 @@ function setUser(session: Session, args: Args, reply: ReplyWriter): void {
     return;
   }
   runAdminOperation(session, name, async () => {
-    await session.server.get(AccessControl).setUser(name, rules);
+    await session.server.get(AccessControl).setUser(name, rules, session.state.precondition);
     await session.server.access?.announce("users");
   });
 }
@@ -94,7 +94,9 @@ function deleteUsers(session: Session, args: Args, reply: ReplyWriter): void {
     return;
   }
   runAdminOperation(session, names.join(" "), async () => {
-    const removed = await session.server.get(AccessControl).removeUsers(names);
+    const removed = await session.server
+      .get(AccessControl)
+      .removeUsers(names, session.state.precondition);
     await session.server.access?.announce("users");
     return (late) => late.integer(removed);
   });
@@ -378,34 +380,6 @@ const logLength = tunable({
   read: (text) => readInteger(text, 0, limits.diagnosticLogEntriesMax),
   set: (server, value) => server.get(AccessControl).log.resize(value),
 });
-
-/** Checks a command's permissions, and records a denial in ACL LOG. */
-function checkPermissions(
-  session: Session,
-  entry: CommandEntry,
-  args: Args,
-  when: PermissionCheckTime,
-): string | null {
-  const user = userOf(session);
-  const rejection = aclDenialOf(user, entry, args);
-  if (rejection === null) return null;
-  if (user.unavailableError !== null) return user.unavailableError;
-  const { reason, object, error } = rejection;
-  const isInMulti = when === "queued" || session.state.transaction !== null;
-  if (reason === "key" && !isInMulti) {
-    const { features } = session.server.parts;
-    if (features.some(({ checksOwnKeys }) => checksOwnKeys?.(entry, args) === true)) return null;
-  }
-  const denial = { reason, object, username: user.name };
-  session.server.get(AccessControl).noteDenial(session, denial, isInMulti);
-  if (when !== "comes") return error;
-  const { state, order } = session;
-  if (reason === "key") state.causes?.set(order.issued, { kind: "keyRefused" });
-  else if (reason === "command") {
-    state.causes?.set(order.issued, { kind: "commandRefused", user: user.name, command: object });
-  }
-  return error;
-}
 
 export const aclFeature: Feature = {
   parts: [AccessControl],

@@ -26,8 +26,14 @@ const AFTER_ALL_CHANNELS =
   "Adding a pattern after the * pattern (or the 'allchannels' flag) is not valid and does not " +
   "have any effect. Try 'resetchannels' to start with an empty list of channels";
 const NO_DATABASE_RULES = "A user cannot be limited to some databases. Use key patterns instead";
-const PREFIX_PATTERN = /^((?:[^\\*?[]|\\.)*)\*+$/s;
+const LITERAL = /^(?:[^\\*?[]|\\.)*/s;
+const PREFIX_PATTERN = new RegExp(`${LITERAL.source}\\*+$`, "s");
 const SPACE = /[\s\0]/;
+
+/** Returns the text with which every match of a glob pattern starts. */
+export function literalPrefixOf(pattern: string): string {
+  return LITERAL.exec(pattern)![0].replaceAll(/\\(.)/gs, "$1");
+}
 
 /** A set of permissions, built from `ACL SETUSER` rules. It initially allows nothing. */
 export class Selector {
@@ -95,10 +101,12 @@ export class Selector {
    */
   mayUsePrefix(access: number, prefix: string): boolean {
     if (this.#allKeys) return true;
-    return this.#keys.some((pattern) => {
-      const literal = PREFIX_PATTERN.exec(pattern.text)?.[1]?.replaceAll(/\\(.)/gs, "$1");
-      return literal !== undefined && (pattern.access & access) !== 0 && prefix.startsWith(literal);
-    });
+    return this.#keys.some(
+      ({ text, access: granted }) =>
+        (granted & access) !== 0 &&
+        PREFIX_PATTERN.test(text) &&
+        prefix.startsWith(literalPrefixOf(text)),
+    );
   }
 
   /**

@@ -7,7 +7,7 @@ import type { Args } from "../../../resp/args.ts";
 import { KeyAccess } from "./selector.ts";
 
 /**
- * The commands that return or change the values of any keys without naming them. The change feed,
+ * The commands that reveal or change any keys without naming them. SCAN, KEYS, the change feed,
  * replication and search check their keys themselves.
  */
 const ALL_KEYS_ACCESS: ReadonlyMap<string, number> = new Map([
@@ -21,7 +21,10 @@ const ALL_KEYS_ACCESS: ReadonlyMap<string, number> = new Map([
   ...["begin", "entries", "hold", "read"].map(
     (name) => [`kv.backup|${name}`, KeyAccess.read] as const,
   ),
+  ["acl|log", KeyAccess.read],
+  ["hotkeys|get", KeyAccess.read],
   ["monitor", KeyAccess.read],
+  ["randomkey", KeyAccess.read],
   ["slowlog|get", KeyAccess.read],
 ]);
 

@@ -3,6 +3,7 @@
 import { createHash, timingSafeEqual } from "node:crypto";
 import { invariant } from "../../../base/invariant.ts";
 import type { CommandTable } from "../../../commands/table.ts";
+import { argsOf } from "../../../resp/args-builder.ts";
 import type { CommandEntry } from "../../core/command-entry.ts";
 import { type CommandLine, SANITIZE_PAYLOAD, type SessionUser } from "../../core/users.ts";
 import type { Session } from "../../core/session.ts";
@@ -110,6 +111,10 @@ export class AclUser implements SessionUser {
     );
   }
 
+  maySee(key: Uint8Array): boolean {
+    return this.#selectors.some((selector) => selector.mayUse(KeyAccess.none, key, 0, key.length));
+  }
+
   mayAccessChannel(channel: string, isPattern: boolean): boolean {
     return this.#selectors.some((selector) => selector.mayAccessChannel(channel, isPattern));
   }
@@ -124,6 +129,26 @@ export class AclUser implements SessionUser {
       if (timingSafeEqual(given, Buffer.from(hash))) matches = true;
     }
     return this.isOn && matches;
+  }
+
+  /** Changes with everything that a rule can change. */
+  get version(): string {
+    return hashPassword([this.incarnation, ...this.toRules()].join(" ")).slice(0, 32);
+  }
+
+  /** Whether the user has a password, or needs none. */
+  get hasCredential(): boolean {
+    return this.needsNoPassword || this.#passwords.size > 0;
+  }
+
+  /** Whether the user is enabled, and can grant any permission. */
+  get isAdministrator(): boolean {
+    const [entry, args] = [this.#commands.byName("acl|setuser")!, argsOf(["ACL", "SETUSER"])];
+    return this.isOn && this.#selectors.some((selector) => selector.mayRun(entry, args));
+  }
+
+  get sharedLoginDigest(): string {
+    return this.hasNodePassword ? this.incarnation : this.loginDigest;
   }
 
   get loginDigest(): string {

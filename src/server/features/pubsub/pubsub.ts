@@ -139,6 +139,8 @@ export class PubSub implements FeaturePart, Publisher {
   #send({ sessions }: ChannelSubscribers, message: PubSubMessage, key: Uint8Array | null): number {
     const { replies } = this.#server;
     for (const session of sessions) {
+      const { user } = session.state;
+      if (key !== null && !user.isUnlimited && !user.mayRead(key)) continue;
       if (key === null || this.of(session)!.events.includes(key))
         replies.push(session, message.encodedFor(session.protocol));
     }

@@ -66,7 +66,7 @@ export class ServerScripts implements ScriptServices {
     if (this.#server.findCommand(args) === undefined) return "unknownCommand";
     if (name === "") return "allowed";
     const user = users.find(name);
-    return user?.isOn === true && users.permissionErrorFor(user, args) === null
+    return user?.isOn === true && users.permissionErrorFor(user, args, true) === null
       ? "allowed"
       : "denied";
   }

@@ -57,9 +57,11 @@ function requestOf(session: Session, args: Args): TrackingRequest | string {
       if (Number.isNaN(redirect)) return NOT_AN_INTEGER;
       const rejection = otherWorkerErrorOf(server, redirect);
       if (rejection !== null) return rejection;
-      if (!server.sessions.has(redirect)) {
-        return "ERR The client ID you want redirect to does not exist";
-      }
+      const target = server.sessions.get(redirect);
+      if (target === undefined) return "ERR The client ID you want redirect to does not exist";
+      const { user } = session.state;
+      if (!user.isUnlimited && target.state.user.name !== user.name)
+        return "NOPERM invalidations can be redirected only to a connection of the same user";
     } else {
       const option = ["BCAST", "OPTIN", "OPTOUT", "NOLOOP"].find((name) => args.is(at, name));
       if (option === undefined) return SYNTAX_ERROR;
