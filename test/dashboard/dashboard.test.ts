@@ -357,6 +357,7 @@ describe.skipIf(chromiumPath === undefined && !isRequired)("the dashboard", () =
     const row = page.getByRole("listitem").filter({ hasText: "ada" });
     await row.getByRole("button", { name: "Edit" }).click();
     await inDialog("One key prefix").click();
+    await page.getByLabel("Key prefix").fill("app:");
     await inDialog("Save").click();
     await row.getByText("~app:*").waitFor();
     await row.getByRole("button", { name: "Delete" }).click();

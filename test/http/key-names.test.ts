@@ -125,7 +125,14 @@ describe.each([
     const slot = await admin.request("CLUSTER", "KEYSLOT", "secret:1");
     for (const line of [
       ...["RANDOMKEY", `CLUSTER GETKEYSINSLOT ${Number(slot)} 9`, "HOTKEYS GET", "SLOWLOG GET"],
-      ...["ACL LOG", "KV.EXPLAIN KEYS *", "KV.EXPLAIN SCAN 0", "KV.SHARD PREFIXES", "KV.INDEXES"],
+      ...[
+        "ACL LOG",
+        "KV.EXPLAIN KEYS *",
+        "KV.EXPLAIN SCAN 0",
+        "SCAN 0 WITHUSAGE",
+        "KV.SHARD PREFIXES",
+        "KV.INDEXES",
+      ],
       ...[
         "FT.INFO all",
         "KV.INDEXFAILURES all",
