@@ -102,7 +102,19 @@ async function* scanSteps(
     }
     cursor = String(next) === "0" ? null : String(next);
     if (cursor === null) await markers.finish();
+    if (cursor === null && from === "0" && keys === 0) await requireAccess(sendAll, prefix);
     yield { keys, bytes, done: cursor === null ? 1 : scanProgress(cursor), cursor };
+  }
+}
+
+/** SCAN omits the keys of other users, so a forbidden prefix would seem to be empty. */
+async function requireAccess(sendAll: SendAll, prefix: Buffer): Promise<void> {
+  if (prefix.length === 0) return;
+  try {
+    await sendAll([["EXISTS", Buffer.concat([prefix, Buffer.from("0")])]]);
+  } catch (error) {
+    // A user who only deletes keys does not need the permission for this command.
+    if (codeOf(error) !== "NOPERM" || !String(error).includes("'exists'")) throw error;
   }
 }
 
@@ -148,6 +160,5 @@ class Markers {
 function commandFor(action: PrefixAction, key: Buffer): PrefixCommand {
   if (action.name === "expire") return ["PEXPIRE", key, `${Math.ceil(action.ttlMs)}`];
   if (action.name === "measure") return ["MEMORY", "USAGE", key];
-  // SCAN returns keys regardless of the user's key permissions, but EXISTS checks them.
   return [action.name === "delete" ? "UNLINK" : "EXISTS", key];
 }
