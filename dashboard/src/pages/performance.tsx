@@ -259,7 +259,7 @@ function ClientLabel({ address, name }: { address: string | undefined; name: Byt
 
 /** The commands that the dashboard sends. On an overloaded host, they can fill the slow log. */
 const MONITORING =
-  /^(HOTKEYS GET|COMMAND (DOCS|LIST)|CLUSTER INFO|SLOWLOG GET|CLIENT LIST|INFO)\b/i;
+  /^(HOTKEYS GET|COMMAND (DOCS|LIST)|CLUSTER INFO|SLOWLOG GET|CLIENT LIST|INFO|SCAN .* WITHUSAGE)\b/i;
 
 function SlowLog({ node }: NodeSelection) {
   const loaded = useGathered<{ entries: readonly SlowEntry[] }>("slowlog", node, { limit: "1000" });
