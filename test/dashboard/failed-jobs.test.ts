@@ -113,6 +113,6 @@ describe.skipIf(chromiumPath === undefined && !isRequired)("failed jobs", () => 
     await db.command("XADD", "queue:{exact}", "*", "data", text);
     const page = await open("queue=exact&state=waiting");
     await page.getByRole("button", { name: /show all/ }).click();
-    await page.getByRole("cell", { name: text, exact: true }).waitFor();
+    await expect.poll(() => page.getByRole("cell").allTextContents(), POLL_OPTIONS).toContain(text);
   });
 });

@@ -10,10 +10,11 @@ interface Order {
   readonly direction: "ascending" | "descending";
 }
 
-function compare(left: SortValue, right: SortValue, { direction }: Order): number {
+function compare(first: readonly SortValue[], second: readonly SortValue[], order: Order): number {
+  const [left = null, right = null] = [first[order.column], second[order.column]];
   if (left === right) return 0;
   if (left === null || right === null) return left === null ? 1 : -1;
-  return left < right === (direction === "ascending") ? -1 : 1;
+  return left < right === (order.direction === "ascending") ? -1 : 1;
 }
 
 /** A column whose title starts with `#` is numeric. After `max` rows, a button shows the rest. */
@@ -34,6 +35,7 @@ export function Table({
 }) {
   const [isExpanded, setExpanded] = useState(false);
   const classes = columns.map((column) => (column.startsWith("#") ? "number" : undefined));
+  const titles = columns.map((column) => column.replace("#", ""));
   const [order, setOrder] = useState<Order | null>(null);
   const sortBy = (column: number): void => {
     // Numbers start with the largest.
@@ -42,10 +44,7 @@ export function Table({
     setOrder({ column, direction: isDescending ? "descending" : "ascending" });
   };
   const indexes = [...rows.keys()];
-  if (order !== null && sortValues !== undefined) {
-    const values = sortValues.map((row) => row[order.column] ?? null);
-    indexes.sort((left, right) => compare(values[left]!, values[right]!, order));
-  }
+  if (order && sortValues) indexes.sort((a, b) => compare(sortValues[a]!, sortValues[b]!, order));
   const hidden = isExpanded ? 0 : Math.max(0, rows.length - max);
   return (
     <>
@@ -53,19 +52,13 @@ export function Table({
         <table class={hasCards ? "cards" : undefined}>
           <thead class={sortValues && "sortable"}>
             <tr>
-              {columns.map((column, at) => (
+              {titles.map((title, at) => (
                 <th
                   key={at}
                   class={classes[at]}
                   aria-sort={order?.column === at ? order.direction : undefined}
                 >
-                  {sortValues === undefined ? (
-                    column.replace("#", "")
-                  ) : (
-                    <button type="button" class="link" onClick={() => sortBy(at)}>
-                      {column.replace("#", "")}
-                    </button>
-                  )}
+                  {sortValues ? <SortButton title={title} onClick={() => sortBy(at)} /> : title}
                 </th>
               ))}
             </tr>
@@ -74,7 +67,7 @@ export function Table({
             {indexes.slice(0, rows.length - hidden).map((rowIndex) => (
               <tr key={rowIndex}>
                 {rows[rowIndex]!.map((cell, at) => (
-                  <td key={at} class={classes[at]} data-label={columns[at]!.replace("#", "")}>
+                  <td key={at} class={classes[at]} data-label={titles[at]}>
                     {cell}
                   </td>
                 ))}
@@ -89,5 +82,13 @@ export function Table({
         </button>
       )}
     </>
+  );
+}
+
+function SortButton({ title, onClick }: { title: string; onClick: () => void }) {
+  return (
+    <button type="button" class="link" onClick={onClick}>
+      {title}
+    </button>
   );
 }

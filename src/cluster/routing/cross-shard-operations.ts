@@ -144,17 +144,13 @@ export async function runCrossShard(
     return [];
   }
   const first = operations[0]!;
-  const isAbandoned = abandonmentOf([first]);
+  const [isAbandoned, session] = [abandonmentOf([first]), target.sessionId];
   const mayUseAll = undeclared?.wantsAll === true || slots === "undeclared";
   const attempt = (operation: CrossShardOperation): Promise<CrossShardOutcome> => {
     // A script may find more keys as it runs, so migrations pause if it has had to start over.
     const needsPause =
       mayUseAll || (isScripted(command.id) && migrationPauses.isRetry(first, owners));
-    const running = gateway.run(
-      { ...operation, isAbandoned, session: target.sessionId },
-      owners,
-      undeclared,
-    );
+    const running = gateway.run({ ...operation, isAbandoned, session }, owners, undeclared);
     return needsPause ? migrationPauses.during(first, owners, running) : running;
   };
   if (operations.length > 1 && gateway.acceptsPipelines) {

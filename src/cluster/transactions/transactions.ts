@@ -198,12 +198,10 @@ export class Transactions {
       // Do not queue a pause request behind exports, or the pause would expire before it is
       // renewed.
       if (wanted.slots.length === 0) sendReply(target, sequence, new Uint8Array(0));
-      else
-        sendReply(
-          target,
-          sequence,
-          await this.#deps.migrationSources.of(replica).exportSlots(allowed),
-        );
+      else {
+        const source = this.#deps.migrationSources.of(replica);
+        sendReply(target, sequence, await source.exportSlots(allowed));
+      }
     } else {
       invariant(id === CommandId.transact, "any other request to a leader is a transaction");
       const request = readTxnRequest(args);
@@ -216,10 +214,10 @@ export class Transactions {
       else result = await coordinator.runRequest(request);
       if (result.outcome === "done") {
         sendReply(target, sequence, result.reply);
-        const client = decodeCall(request.operation, request.protocol);
+        const { command, args: sent } = decodeCall(request.operation, request.protocol);
         const usec = isStatus(result.reply) ? undefined : result.usec;
         if (usec !== undefined)
-          target.onTimed?.(client.command, usec, client.args, 0, undefined, request.session);
+          target.onTimed?.(command, usec, sent, 0, undefined, request.session);
       } else if (result.outcome === "unknown") target.failReply(sequence, result);
       else {
         // Report a final failure, because another leader would fail too. Only the client's node can

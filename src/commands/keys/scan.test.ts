@@ -67,7 +67,7 @@ describe("SCAN", () => {
     tester.run("set", "text", "v", "px", 5000);
     for (const key of ["list", "text"]) {
       const replies = [tester.run("memory", "usage", key), tester.run("pttl", key)];
-      const usage = `${key === "list" ? "list" : "string"} ${replies.join(" ")}`;
+      const usage = `${key === "list" ? "list" : "string"} ${replies.map(Number).join(" ")}`;
       expect(scanAll("MATCH", key, "WITHUSAGE", "WITHTYPE").keys).toEqual([key, usage]);
     }
     tester.context.semantics = SEMANTICS_OF.scanWithType;
