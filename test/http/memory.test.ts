@@ -104,7 +104,9 @@ describe.each([
     await expect.poll(() => metric(live), { timeout: 60_000 }).toBeGreaterThan(offloaded);
     const reads = await metric("kvorum_value_reads_total");
     const { largestKeys } = await analyze("db=4");
-    expect((await metric("kvorum_value_reads_total")) - reads).toBeLessThan(20);
+    // The metric also counts groups of keys, which a scan must read.
+    const added = (await metric("kvorum_value_reads_total")) - reads;
+    expect(added).toBeLessThan(values.length / 2);
     expect(largestKeys[0]!.bytes).toBe(await usage("{cold}0"));
   });
 
