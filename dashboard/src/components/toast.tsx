@@ -1,6 +1,5 @@
 // Toast notifications that report the success or failure of an action.
 import { signal } from "@preact/signals";
-import { messageOf } from "../api.ts";
 import { Icon } from "./icon.tsx";
 
 interface Toast {
@@ -23,18 +22,6 @@ export function showToast(text: string, isFailure: boolean): void {
 
 function drop(id: number): void {
   toasts.value = toasts.value.filter((toast) => toast.id !== id);
-}
-
-/** Runs an action, shows `done` or the error in a toast, and resolves with whether it succeeded. */
-export async function runWithToast(done: string, run: () => Promise<unknown>): Promise<boolean> {
-  try {
-    await run();
-    showToast(done, false);
-    return true;
-  } catch (error) {
-    showToast(messageOf(error), true);
-    return false;
-  }
 }
 
 /** The container in which toasts appear. */
