@@ -41,6 +41,11 @@ export async function requestJson<T>(
 }
 
 async function send(path: string, request: RequestInit): Promise<Response> {
+  // The browser would remove such a segment, and send the request to another endpoint.
+  if (/^[^?]*\/\.\.?(?:[/?]|$)/.test(path))
+    throw new Error(
+      'The dashboard cannot use the name "." or "..", because a URL path cannot contain it.',
+    );
   // The node does not count the dashboard's requests as client traffic.
   const headers = { accept: "application/json", "kvorum-client": "dashboard" };
   const response = await fetch(path, { ...request, headers }).catch(() => {
@@ -85,9 +90,15 @@ export function messageOf(error: unknown): string {
   return error.message.charAt(0).toUpperCase() + error.message.slice(1);
 }
 
+/** Returns the error message of a change. Without a response, its outcome is unknown. */
+export function failureOf(error: unknown): string {
+  const isUnknown = error instanceof ApiError && error.code === "OFFLINE";
+  return messageOf(error) + (isUnknown ? " If the request arrived, it may have taken effect." : "");
+}
+
 /** Formats a command's error as redis-cli does, starting with its code. */
 export function errorReplyOf(error: unknown): string {
-  if (!(error instanceof ApiError) || error.code === "OFFLINE") return messageOf(error);
+  if (!(error instanceof ApiError) || error.code === "OFFLINE") return failureOf(error);
   const hint = typeof error.fields["right"] === "string" ? `\n${missingPermissionText(error)}` : "";
   return `${error.code} ${error.message}${hint}`;
 }

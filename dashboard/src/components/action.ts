@@ -1,6 +1,6 @@
 // Runs the actions that change something: once at a time, and with a report of their outcome.
 import { useEffect, useRef, useState } from "preact/hooks";
-import { messageOf } from "../api.ts";
+import { failureOf } from "../api.ts";
 import { showToast } from "./toast.tsx";
 
 /**
@@ -73,8 +73,8 @@ export function useAction(errors: "toast" | "inline" = "toast"): Action {
       if (report !== null) showToast(report, false);
       return true;
     } catch (error) {
-      if (errors === "inline" && now.isShown) setFailure(messageOf(error));
-      else showToast(messageOf(error), true);
+      if (errors === "inline" && now.isShown) setFailure(failureOf(error));
+      else showToast(failureOf(error), true);
       return false;
     } finally {
       setBusy((now.isBusy = false));

@@ -201,7 +201,9 @@ function ElementForm(props: {
     <form
       ref={form}
       class="element-form"
-      onKeyDown={(event) => event.key === "Escape" && !isComposing(event) && onCancel?.()}
+      onKeyDown={(event) =>
+        event.key === "Escape" && !isComposing(event) && !isBusy && onCancel?.()
+      }
       onSubmit={(event) => {
         event.preventDefault();
         onSubmit();

@@ -51,17 +51,23 @@ export function Confirm({
   isAllowed?: boolean;
 }) {
   const { isBusy, failure, ...action } = useAction("inline");
+  // A change continues after its dialog is closed, and must not close the next one when it ends.
+  const isClosed = useRef(false);
+  const close = (): void => {
+    if (!isClosed.current) onClose();
+    isClosed.current = true;
+  };
   const submit = async (event: Event): Promise<void> => {
     event.preventDefault();
-    if (isAllowed && (await action.run(run))) onClose();
+    if (isAllowed && (await action.run(run))) close();
   };
   return (
-    <Dialog title={title} onClose={onClose}>
+    <Dialog title={title} onClose={close}>
       <form onSubmit={(event) => void submit(event)}>
         {children}
         <Failure text={failure} />
         <footer>
-          <button type="button" onClick={onClose}>
+          <button type="button" disabled={isBusy} onClick={close}>
             Cancel
           </button>
           <button class="primary" type="submit" disabled={isBusy || !isAllowed}>

@@ -207,7 +207,7 @@ function ExpiryDialog({ db, name, endMs, save, onChange, onClose }: DialogProps)
           onInput={(event) => setSeconds(event.currentTarget.value)}
         />
       </label>
-      <Failure text={before.failure} />
+      <Failure text={before.data === null ? before.failure : null} />
     </Confirm>
   );
 }

@@ -2,7 +2,7 @@
 // failed jobs.
 import type { ComponentChildren } from "preact";
 import { useEffect, useRef, useState } from "preact/hooks";
-import { requestJson } from "../api.ts";
+import { ApiError, requestJson } from "../api.ts";
 import { toDisplayText } from "../bytes.ts";
 import { formatTime, formatCount, pluralize, formatDuration } from "../format.ts";
 import { useAction } from "../components/action.ts";
@@ -84,6 +84,15 @@ async function loadQueues(scope: Scope): Promise<QueueSummary[]> {
   return all;
 }
 
+/** A user who is limited to a key prefix may not read the list of the queues without one. */
+function askForPrefix(error: unknown): never {
+  if (!(error instanceof ApiError) || error.code !== "NOPERM" || "right" in error.fields)
+    throw error;
+  throw new Error(
+    "You may not list these queues. If your user is limited to a key prefix, enter it above.",
+  );
+}
+
 /** Shows all queues, and the jobs of the queue that is selected in the URL. */
 export function Queues() {
   const { parameters } = route.value;
@@ -92,7 +101,7 @@ export function Queues() {
   const scope = { db, prefix };
   const queue = parameters.get("queue");
   const state = ALL_STATES.find((each) => each === parameters.get("state")) ?? "failed";
-  const loaded = useLoaded(() => loadQueues(scope), [db, prefix], POLL_MS);
+  const loaded = useLoaded(() => loadQueues(scope).catch(askForPrefix), [db, prefix], POLL_MS);
   return (
     <div class="stack">
       <section class="panel" aria-label="Queues">
