@@ -118,9 +118,9 @@ export async function runCrossShard(
   keyUse: KeyUseStats,
   gathers: LargeGathers,
 ): Promise<readonly QueuedOperation[]> {
-  const { bytes, command, slots, target, sequence, isWrite } = operations[0]!;
-  const isAllKeysRead = readsAllKeys(command.id);
-  const owners = slotOwnersOf(map, isAllKeysRead ? target : undefined);
+  const first = operations[0]!;
+  const { bytes, command, slots, target, sequence, isWrite } = first;
+  const owners = slotOwnersOf(map, readsAllKeys(command.id) ? target : undefined);
   let undeclared: UndeclaredKeys | null = null;
   if (typeof route === "string" && isWrite && hasOrigin(bytes, 0)) {
     const earlier = await gateway.findEarlierReply(bytes, owners);
@@ -143,7 +143,6 @@ export async function runCrossShard(
     target.split();
     return [];
   }
-  const first = operations[0]!;
   const [isAbandoned, session] = [abandonmentOf([first]), target.sessionId];
   const mayUseAll = undeclared?.wantsAll === true || slots === "undeclared";
   const attempt = (operation: CrossShardOperation): Promise<CrossShardOutcome> => {
@@ -159,18 +158,16 @@ export async function runCrossShard(
     if (undeclared !== null) keyUse.addCrossing(undeclared.keys, answered);
     if (rest !== null) return rest;
   }
-  const isGone = (): boolean => target.isGone?.(sequence) === true;
-  const encoded = operationFlags(bytes, 0) === 0 ? bytes : undefined;
   const operation = {
     ...decodeCall(bytes, target.protocol),
-    isGone,
-    encoded,
+    isGone: (): boolean => target.isGone?.(sequence) === true,
+    encoded: operationFlags(bytes, 0) === 0 ? bytes : undefined,
     needsQuorum: isWrite,
     writers: writersOf(operations.slice(0, 1)),
   };
   const outcome = await attempt(operation);
   if (outcome.outcome === "again") return operations;
-  const moving = reportToBalancer(keyUse, gathers, operations[0]!, undeclared, outcome);
+  const moving = reportToBalancer(keyUse, gathers, first, undeclared, outcome);
   if (moving !== null && (await moving)) return operations;
   if (outcome.outcome === "done") {
     target.rawReply(sequence, outcome.reply, !isWrite);
