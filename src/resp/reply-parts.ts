@@ -67,6 +67,30 @@ export function stringsAt(reply: Uint8Array, at = 0): ReplyString[] {
   return strings;
 }
 
+/**
+ * Returns the array of the bulk strings that `keeps` accepts. It allocates nothing for each string,
+ * because there may be millions.
+ */
+export function filterStrings(
+  reply: Uint8Array,
+  keeps: (offset: number, length: number) => boolean,
+): Buffer {
+  const kept = Buffer.allocUnsafe(reply.length);
+  let [count, size] = [0, 0];
+  for (let at = reply.indexOf(LF) + 1; at < reply.length;) {
+    const length = numberAt(reply, at);
+    let from = at;
+    while (reply[from++] !== LF);
+    const end = from + length + 2;
+    if (keeps(from, length)) {
+      count++;
+      while (at < end) kept[size++] = reply[at++]!;
+    }
+    at = end;
+  }
+  return Buffer.concat([Buffer.from(`*${count}\r\n`), kept.subarray(0, size)]);
+}
+
 /** Joins encoded elements into an array. */
 export function arrayOf(items: readonly Uint8Array[]): Buffer {
   return Buffer.concat([Buffer.from(`*${items.length}\r\n`), ...items]);

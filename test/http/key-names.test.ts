@@ -64,6 +64,17 @@ describe.each([
     expect(await client.send("SCAN", "x")).toContain("invalid cursor");
   });
 
+  test("WITHUSAGE measures only the keys for which PTTL and MEMORY USAGE are allowed", async () => {
+    await admin.request("ACL", "SETUSER", "lister", "on", ">pw", "~*", "+scan");
+    const client = await logIn("lister");
+    expect(await client.send("SCAN", 0, "WITHUSAGE")).toMatch(/NOPERM.*MEMORY USAGE/);
+    await admin.request("ACL", "SETUSER", "lister", "(~app:7 %W~app:8 +pttl +memory|usage)");
+    expect((await scan(client, "MATCH", "app:*", "WITHUSAGE")).found).toEqual([
+      "app:7",
+      expect.stringMatching(/^string \d+ -1$/),
+    ]);
+  });
+
   test("a pipeline keeps its order, also with skipped replies", async () => {
     const client = await logIn("wide");
     const lines = [

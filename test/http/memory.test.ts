@@ -120,7 +120,7 @@ describe.each([
   test("shows only the keys that the user may list", async () => {
     await client.send("ACL", "SETUSER", "ann", "on", ">pw", "~app:*", "+@all");
     expect(await analyze("db=1", "ann")).toMatchObject({ keys: 3, prefixes: [{ name: "app:" }] });
-    for (const command of ["scan", "dbsize"]) {
+    for (const command of ["scan", "dbsize", "pttl", "memory"]) {
       await client.send("ACL", "SETUSER", "ann", "+@all", `-${command}`);
       expect((await request("db=1", "ann")).status, `without ${command}`).toBe(403);
     }

@@ -215,6 +215,11 @@ export function isScanWithType(args: Args): boolean {
   return beginScan(args) === undefined && walk.withType;
 }
 
+/** Whether a `SCAN` call is valid and has the option `WITHUSAGE`. */
+export function isScanWithUsage(args: Args): boolean {
+  return beginScan(args) === undefined && walk.withUsage;
+}
+
 /** Returns the index of the pattern of a `SCAN` call, or 0 if it has none or is invalid. */
 export function scanPatternAt(args: Args): number {
   return beginScan(args) === undefined ? walk.patternIndex : 0;

@@ -27,7 +27,7 @@ export const memoryRoute: HttpRoute = route({
   summary: "Find the largest keys, and the memory usage by key prefix, type and expiry",
   notes:
     "Measures the keys of all shards, or a sample if there are millions, and omits those that " +
-    "the user may not see. A node runs one analysis at a time, and rejects another with " +
+    "the user may not read. A node runs one analysis at a time, and rejects another with " +
     "status 429. To cancel an analysis, close the connection. See " +
     "[Analyze memory](../operations/dashboard.md#analyze-memory).",
   query: z.object({

@@ -2,6 +2,8 @@
 // authentication, permissions, the state of the node, redirection and the feature level (see
 // docs/internals/feature-levels.md).
 import { unknownCommand, unknownSubcommand, wrongArity } from "../../commands/errors.ts";
+import { CommandId } from "../../commands/ids.ts";
+import { isScanWithUsage } from "../../commands/keys/scan.ts";
 import { UPGRADE_REQUIRED } from "../../base/features.ts";
 import type { Args } from "../../resp/args.ts";
 import { isDataSource, isRevocable } from "./access-gate.ts";
@@ -76,7 +78,7 @@ export function admit(session: Session, args: Args): CommandEntry | FinalDispatc
     noteNodeRejection(session, entry, args);
     return reject(session, entry, args, verdict);
   }
-  if (needsHigherLevel(session, entry)) {
+  if (needsHigherLevel(session, entry, args)) {
     return reject(session, entry, args, UPGRADE_REQUIRED);
   }
   session.lastEntry = entry;
@@ -113,7 +115,9 @@ export function subcommandOf(
 }
 
 /** Whether the command needs a higher feature level, because some members may not support it. */
-export function needsHigherLevel({ server }: Session, entry: CommandEntry): boolean {
+export function needsHigherLevel({ server }: Session, entry: CommandEntry, args: Args): boolean {
+  if (entry.data?.id === CommandId.scan)
+    return !server.level.supports("scanWithUsage") && isScanWithUsage(args);
   return entry.requires !== null && !server.level.supports(entry.requires);
 }
 

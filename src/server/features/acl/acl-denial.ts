@@ -1,13 +1,14 @@
 // Checks a command and its keys and channels against a user's ACL selectors.
 import type { Args } from "../../../resp/args.ts";
 import type { CommandEntry } from "../../core/command-entry.ts";
-import { listsOtherKeys } from "./key-listing.ts";
+import { listsOtherKeys, missingUsageCommand } from "./key-listing.ts";
 import { KeyAccess, type Selector } from "./selector.ts";
 import { allKeysAccessOf, derivingOption, findTouchedKey } from "./touched-keys.ts";
 import type { AclUser } from "./user.ts";
 
 const KEY_DENIED = "NOPERM No permissions to access a key";
 const CHANNEL_DENIED = "NOPERM No permissions to access a channel";
+const USAGE_DENIED = "NOPERM WITHUSAGE needs the permissions to run MEMORY USAGE and PTTL";
 
 const LISTING: AclDenial = {
   reason: "key",
@@ -45,10 +46,21 @@ export function aclDenialOf(
   let nearest: AclDenial | null = null;
   for (const selector of user.selectors) {
     const denial = denialBy(selector, user, entry, args);
-    if (denial === null) return isNested && listsOtherKeys(user, entry, args) ? LISTING : null;
+    if (denial === null) return listingDenialOf(user, entry, args, isNested);
     if (nearest === null || denial.index >= nearest.index) nearest = denial;
   }
   return nearest;
+}
+
+function listingDenialOf(
+  user: AclUser,
+  entry: CommandEntry,
+  args: Args,
+  isNested: boolean,
+): AclDenial | null {
+  const object = missingUsageCommand(user, entry, args);
+  if (object !== null) return { reason: "command", object, index: 0, error: USAGE_DENIED };
+  return isNested && listsOtherKeys(user, entry, args) ? LISTING : null;
 }
 
 function denialBy(

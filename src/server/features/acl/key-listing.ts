@@ -1,9 +1,9 @@
 // Limits SCAN and KEYS to the keys that a user has patterns for. The client's node removes other
 // names from the reply, so the shards and the log know nothing of users.
 import { CommandId } from "../../../commands/ids.ts";
-import { isScanWithType, scanPatternAt } from "../../../commands/keys/scan.ts";
+import { isScanWithType, isScanWithUsage, scanPatternAt } from "../../../commands/keys/scan.ts";
 import type { Args } from "../../../resp/args.ts";
-import { arrayOfStrings, scanPageOf, scanReply, stringsAt } from "../../../resp/reply-parts.ts";
+import { filterStrings, scanPageOf, scanReply } from "../../../resp/reply-parts.ts";
 import type { CommandEntry } from "../../core/command-entry.ts";
 import type { ReplyFilter } from "../../core/reply-order.ts";
 import { KeyAccess, literalPrefixOf } from "./selector.ts";
@@ -12,23 +12,45 @@ import type { AclUser } from "./user.ts";
 /** Only this much of a pattern is examined for its prefix. */
 const PATTERN_BYTES = 1024;
 
+/** The commands whose replies `SCAN ... WITHUSAGE` contains. */
+const USAGE_COMMANDS = ["pttl", "memory|usage"];
+
+function reportsUsage({ data }: CommandEntry, args: Args): boolean {
+  return data?.id === CommandId.scan && isScanWithUsage(args);
+}
+
+/** Returns a command that the user lacks for the `WITHUSAGE` of a SCAN, or null. */
+export function missingUsageCommand(user: AclUser, entry: CommandEntry, args: Args): string | null {
+  if (!reportsUsage(entry, args) || user.selectorsFor(...USAGE_COMMANDS).length > 0) return null;
+  return user.selectorsFor("pttl").length === 0 ? "pttl" : "memory|usage";
+}
+
 /** Whether a command is a SCAN or KEYS whose reply can contain keys that the user may not see. */
-export function listsOtherKeys(user: AclUser, { data }: CommandEntry, args: Args): boolean {
+export function listsOtherKeys(user: AclUser, entry: CommandEntry, args: Args): boolean {
+  const { data } = entry;
   if (data?.id !== CommandId.scan && data?.id !== CommandId.keys) return false;
   const at = data.id === CommandId.keys ? 1 : scanPatternAt(args);
   const pattern = at === 0 ? "" : Buffer.from(args.bytesAt(at).subarray(0, PATTERN_BYTES));
   const prefix = literalPrefixOf(pattern.toString("latin1"));
-  return !user.selectors.some((selector) => selector.mayUsePrefix(KeyAccess.all, prefix));
+  const [selectors, access] = reportsUsage(entry, args)
+    ? [user.selectorsFor(...USAGE_COMMANDS), KeyAccess.read]
+    : [user.selectors, KeyAccess.all];
+  return !selectors.some((selector) => selector.mayUsePrefix(access, prefix));
 }
 
 /** Returns the filter for the reply of a command for which {@link listsOtherKeys} is true. */
-export function listingFilterOf(user: AclUser, { data }: CommandEntry, args: Args): ReplyFilter {
-  const isVisible = ({ content }: { content: Uint8Array }): boolean => user.maySee(content);
-  if (data?.id === CommandId.keys)
-    return (reply) => arrayOfStrings(stringsAt(reply).filter(isVisible));
+export function listingFilterOf(user: AclUser, entry: CommandEntry, args: Args): ReplyFilter {
+  const [selectors, access] = reportsUsage(entry, args)
+    ? [user.selectorsFor(...USAGE_COMMANDS), KeyAccess.read]
+    : [user.selectors, KeyAccess.none];
+  const isVisible = (bytes: Uint8Array, offset: number, length: number): boolean =>
+    selectors.some((selector) => selector.mayUse(access, bytes, offset, length));
+  if (entry.data?.id === CommandId.keys)
+    return (reply) => filterStrings(reply, (offset, length) => isVisible(reply, offset, length));
   const withType = isScanWithType(args);
   return (reply) => {
     const { cursor, keys } = scanPageOf(reply, withType);
-    return scanReply(cursor, keys.filter(isVisible), withType);
+    const visible = keys.filter(({ content }) => isVisible(content, 0, content.length));
+    return scanReply(cursor, visible, withType);
   };
 }

@@ -143,8 +143,14 @@ export class AclUser implements SessionUser {
 
   /** Whether the user is enabled, and can grant any permission. */
   get isAdministrator(): boolean {
-    const [entry, args] = [this.#commands.byName("acl|setuser")!, argsOf(["ACL", "SETUSER"])];
-    return this.isOn && this.#selectors.some((selector) => selector.mayRun(entry, args));
+    return this.isOn && this.selectorsFor("acl|setuser").length > 0;
+  }
+
+  /** Returns the selectors that allow all of these commands, whatever their arguments. */
+  selectorsFor(...names: readonly string[]): Selector[] {
+    return this.#selectors.filter((selector) =>
+      names.every((name) => selector.mayRun(this.#commands.byName(name)!, argsOf([name]))),
+    );
   }
 
   get sharedLoginDigest(): string {

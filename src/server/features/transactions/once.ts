@@ -72,7 +72,7 @@ export function submitOnce(session: Session, entry: CommandEntry, args: Args): F
   const token = args.bytesAt(1);
   const rejection =
     permissionErrorOf(session, wrapped, inner, "comes") ??
-    (needsHigherLevel(session, wrapped) ? UPGRADE_REQUIRED : null) ??
+    (needsHigherLevel(session, wrapped, inner) ? UPGRADE_REQUIRED : null) ??
     // Only a plain flush may use the reserve of a full log.
     server.batch.writeAdmission.errorFor(false) ??
     server.batch.writeAdmission.errorForCommand(wrapped, inner) ??
