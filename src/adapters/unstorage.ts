@@ -128,7 +128,7 @@ export function kvorumDriver(db: Database, options: DriverOptions = {}): KvorumD
       const clear = async (): Promise<void> => {
         for await (const keys of batches) await db.del(...keys);
       };
-      await (base ? clear() : clearOwnKeys(db, prefix, clear));
+      await clearOwnKeys(db, prefix, clear, base);
     },
   };
   const reads = { hasItem: 2, getItem: 2, getItemRaw: 2, getKeys: 2 };

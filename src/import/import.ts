@@ -15,7 +15,7 @@ import { ImportJournal } from "./replay/import-journal.ts";
 import { finishReplay } from "./replay/finish-replay.ts";
 import { ImportReport } from "./import-report.ts";
 import { copyIndexes } from "./indexes.ts";
-import { nameOf, runIdOf, type ServerSurvey, surveyBoth } from "./survey.ts";
+import { nameOf, requireAllKeys, runIdOf, type ServerSurvey, surveyBoth } from "./survey.ts";
 
 /** Runs the import and prints its results. @returns True if all keys were copied and are equal. */
 export async function runImport(plan: ImportPlan): Promise<boolean> {
@@ -87,6 +87,9 @@ export async function requireUsableTarget(
   sourceName: string,
 ): Promise<boolean> {
   const to = `${target.title} at ${nameOf(plan.target)}`;
+  const keyCount = keysIn(plan, target);
+  const seeksExtraKeys = plan.onlyCompares || plan.existing === "replace";
+  if (keyCount > 0 && seeksExtraKeys) await requireAllKeys("the target", plan.target);
   const journal = new ImportJournal(plan, { signal: plan.signal, onWait: () => {} });
   const findUnfinished = async (): Promise<boolean> =>
     plan.onlyCompares ? journal.hasPosition() : (await journal.peek()) !== null;
@@ -99,7 +102,6 @@ export async function requireUsableTarget(
       "imported so far";
     throw new DbError("REFUSED", `${to} has an unfinished import: ${choice}`);
   }
-  const keyCount = keysIn(plan, target);
   if (plan.existing === "refuse" && keyCount > 0) {
     const replace = `use --replace to overwrite the keys that ${sourceName} also has`;
     const choice = `${replace}, or --keep to leave them unchanged`;

@@ -1,7 +1,9 @@
 // Queries the identity, version and key counts of the source and the target before an import
 // starts.
 import { DbError } from "../base/errors.ts";
+import { PROBE_SUFFIX } from "../base/probe-key.ts";
 import { type ClientAddress, type RespClient, withAddress } from "../client/resp-client.ts";
+import { errorCodeOf } from "../resp/error-replies.ts";
 import { DATABASE_COUNT } from "../storage/keyspace.ts";
 import { numberOf, readInfo } from "../client/replies.ts";
 
@@ -26,11 +28,23 @@ export async function surveyBoth(
   plan: Record<"source" | "target", ClientAddress>,
 ): Promise<[ServerSurvey, ServerSurvey]> {
   const [source, target] = [await surveySource(plan.source), await surveyTarget(plan.target)];
+  if (source.clusterId !== null) await requireAllKeys("the source", plan.source);
   if (source.clusterId !== target.clusterId) return [source, target];
   const advice = "specify the source with redis://, and the target with -h and -p";
   throw new DbError(
     "REFUSED",
     `the source ${nameOf(plan.source)} belongs to the same cluster as the target: ${advice}`,
+  );
+}
+
+/** @throws DbError `REFUSED` if Kvorum could omit keys from a SCAN by the user of `address`. */
+export async function requireAllKeys(role: string, address: ClientAddress): Promise<void> {
+  const reply = await withServer("Kvorum", address, (client) => client.call("TYPE", PROBE_SUFFIX));
+  if (reply.kind !== "error" || errorCodeOf(reply.text) !== "NOPERM") return;
+  throw new DbError(
+    "REFUSED",
+    `the user of ${role} ${nameOf(address)} cannot list all keys, which needs %R~* and TYPE: ` +
+      reply.text,
   );
 }
 

@@ -2,9 +2,10 @@
 // and the HTTP API share this code. It runs with the permissions of the connection that sends its
 // commands.
 import { type BulkMarker, markerKeyOf } from "../base/bulk-marker.ts";
-import { codeOf, DbError } from "../base/errors.ts";
+import { DbError } from "../base/errors.ts";
 import { escapeGlob } from "../base/escape-glob.ts";
 import { limits } from "../base/limits/limits.ts";
+import { PROBE_SUFFIX } from "../base/probe-key.ts";
 import { scanProgress } from "../base/scan-cursor.ts";
 
 /** The action that is applied to each key. */
@@ -76,6 +77,7 @@ async function* scanSteps(
   action: PrefixAction,
   from: string,
 ): AsyncGenerator<PrefixProgress, void, undefined> {
+  await sendAll([commandFor(action, Buffer.concat([prefix, Buffer.from(PROBE_SUFFIX)]))]);
   const pattern = patternOf(prefix);
   const markers = new Markers(sendAll, database, prefix, action);
   let [keys, bytes] = [0, 0];
@@ -102,19 +104,7 @@ async function* scanSteps(
     }
     cursor = String(next) === "0" ? null : String(next);
     if (cursor === null) await markers.finish();
-    if (cursor === null && from === "0" && keys === 0) await requireAccess(sendAll, prefix);
     yield { keys, bytes, done: cursor === null ? 1 : scanProgress(cursor), cursor };
-  }
-}
-
-/** SCAN omits the keys of other users, so a forbidden prefix would seem to be empty. */
-async function requireAccess(sendAll: SendAll, prefix: Buffer): Promise<void> {
-  if (prefix.length === 0) return;
-  try {
-    await sendAll([["EXISTS", Buffer.concat([prefix, Buffer.from("0")])]]);
-  } catch (error) {
-    // A user who only deletes keys does not need the permission for this command.
-    if (codeOf(error) !== "NOPERM" || !String(error).includes("'exists'")) throw error;
   }
 }
 
@@ -139,15 +129,9 @@ class Markers {
   ): Promise<readonly unknown[]> {
     if (this.#state === "started")
       return (await this.#sendAll([this.#command("next"), ...commands])).slice(1);
-    try {
-      if (this.#state === "new") {
-        await this.#sendAll([this.#command(isWhole ? "first" : "next")]);
-        this.#state = "started";
-      }
-    } catch (error) {
-      // A user's key patterns may allow the matching keys, but not the marker.
-      if (codeOf(error) !== "NOPERM") throw error;
-      this.#state = "off";
+    if (this.#state === "new") {
+      await this.#sendAll([this.#command(isWhole ? "first" : "next")]);
+      this.#state = "started";
     }
     return this.#sendAll(commands);
   }

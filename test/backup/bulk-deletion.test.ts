@@ -66,14 +66,6 @@ test("a bulk deletion concerns only its own database", async () => {
   await server.stop();
 });
 
-test("a user whose key patterns exclude the marker can still delete a prefix", async () => {
-  const server = await KvorumServer.start(lab, { fsync: "no" });
-  await runCommands(await server.connect(), "SET t:1 1", "ACL SETUSER ann on >pw ~t:? +@all");
-  const login = ["-p", server.port, "--user", "ann", "-a", "pw"];
-  expect(await runOk(lab, "prefix", "delete", "t:", "-y", ...login)).toContain("1 key deleted");
-  await server.stop();
-});
-
 test.each(["XADD jobs DELAY 600000 * a 1", "FT.CREATE books SCHEMA title TEXT"])(
   "an export exits with 2 after %s",
   async (command) => {

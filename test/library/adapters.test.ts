@@ -159,6 +159,18 @@ test.each(Object.keys(ADAPTERS))("%s stores nothing if it cannot mark its prefix
   expect(await db.command("KEYS", "*")).toEqual([]);
 });
 
+// Keyv 5 reports an error of `clear` only as an event.
+test.each(Object.keys(ADAPTERS).filter((kind) => kind !== "Keyv 5"))(
+  "%s cannot clear keys that its user cannot list",
+  async (kind) => {
+    await using owner = await open(":memory:", { listen: { port: 0 } });
+    await owner.command("ACL", "SETUSER", "ann", "on", ">pw", "~other:*", "+@all");
+    await using db = await connect(`kvorum://ann:pw@127.0.0.1:${owner.port}`);
+    await ADAPTERS[kind](owner, "app").write();
+    await expect(ADAPTERS[kind](db, "app").clear()).rejects.toThrow("NOPERM");
+  },
+);
+
 test("later calls do not overtake a write with a marker", async () => {
   await using db = await open(":memory:");
   const driver = kvorumDriver(db, { base: "app:cache" });
