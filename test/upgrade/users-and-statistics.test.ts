@@ -60,11 +60,13 @@ test("users, settings and statistics work in a mixed cluster", async ({ skip }) 
       expect(await client.request("MSET", ...OWN.flatMap((key) => [key, "v"]))).toBe("OK");
       await client.pipeline([["MULTI"], ...OWN.map((key) => ["APPEND", key, "w"])]);
       expect(await client.request("EXEC")).toEqual(OWN.map(() => 2));
-      if (place <= upgraded) expect(await scan(client)).toEqual(OWN);
+      // A node of the previous release does not hide keys.
+      const listed = (await scan(client)).filter((key) => place <= upgraded || OWN.includes(key));
+      expect(listed).toEqual(OWN);
       client.close();
       for (const name of STATISTICS) {
         const { status, text } = await request(place, "GET", `cluster/${name}`);
-        expect([status, JSON.parse(text).missing], text).toEqual([200, []]);
+        expect([name, status, JSON.parse(text).missing]).toEqual([name, 200, []]);
       }
     }
     expect((await request(upgraded, "GET", "memory")).text).toContain("finish the upgrade");
