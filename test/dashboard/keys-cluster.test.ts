@@ -22,7 +22,7 @@ afterAll(async () => {
 /** Their slots are 3300, 7365, 11298 and 15495, so each shard has one. */
 const NAMES = ["b", "c", "d", "a"];
 
-/** Gives each shard a queue with a failed job. They are in database 1, apart from the other keys. */
+/** Gives each shard a queue with a failed job. */
 async function addFailedJobs(db: Database): Promise<void> {
   for (const name of NAMES) {
     const queue = db.queue<string>(name, { attempts: 1 });
@@ -44,7 +44,7 @@ async function retryFailedJobs(page: Page, url: string, db: Database): Promise<v
   }
 }
 
-/** Expects Search, Memory and Console to find the edited hashes of all shards, and no other keys. */
+/** Expects Search, Memory and Console to find only the edited hashes, from all shards. */
 async function expectHashes(page: Page, url: string): Promise<void> {
   const linksIn = (name: string) =>
     page.getByRole("region", { name }).getByRole("link").allInnerTexts();
