@@ -3,9 +3,10 @@
 import { DbError } from "../base/errors.ts";
 import { PROBE_SUFFIX } from "../base/probe-key.ts";
 import { type ClientAddress, type RespClient, withAddress } from "../client/resp-client.ts";
-import { errorCodeOf } from "../resp/error-replies.ts";
 import { DATABASE_COUNT } from "../storage/keyspace.ts";
 import { numberOf, readInfo } from "../client/replies.ts";
+
+const KEY_DENIED = /^NOPERM No permissions to access a key/;
 
 /** What a server reports about itself and its data. */
 export interface ServerSurvey {
@@ -39,13 +40,13 @@ export async function surveyBoth(
 
 /** @throws DbError `REFUSED` if Kvorum could omit keys from a SCAN by the user of `address`. */
 export async function requireAllKeys(role: string, address: ClientAddress): Promise<void> {
-  const reply = await withServer("Kvorum", address, (client) => client.call("TYPE", PROBE_SUFFIX));
-  if (reply.kind !== "error" || errorCodeOf(reply.text) !== "NOPERM") return;
-  throw new DbError(
-    "REFUSED",
-    `the user of ${role} ${nameOf(address)} cannot list all keys, which needs %R~* and TYPE: ` +
-      reply.text,
+  // A copy needs one of these commands. Only replication needs neither, and it checks the user.
+  const replies = await withServer("Kvorum", address, (client) =>
+    Promise.all(["TYPE", "DUMP"].map((name) => client.call(name, PROBE_SUFFIX))),
   );
+  if (!replies.some((reply) => reply.kind === "error" && KEY_DENIED.test(reply.text))) return;
+  const text = `the user of ${role} ${nameOf(address)} cannot list all keys: give it %R~*`;
+  throw new DbError("REFUSED", text);
 }
 
 /** Queries a Redis or Kvorum source. @throws DbError if it is unreachable or rejects the query. */
