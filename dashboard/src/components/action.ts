@@ -33,7 +33,9 @@ addEventListener(
   (event) => {
     // The keyboard's clicks have no position.
     if (event.detail === 0) return;
-    if (actingClick === null || !isRepeat(actingClick, event)) lastClick = event;
+    // A click elsewhere ends a double click.
+    if (actingClick === null || !isRepeat(actingClick, event))
+      [lastClick, actingClick] = [event, null];
     else {
       event.preventDefault();
       event.stopPropagation();
