@@ -5,14 +5,15 @@ import { basicAuth, HttpTester } from "./testing/http-tester.ts";
 test.each([
   { accepted: 0, status: 503 },
   { accepted: 1, status: 503 },
-  { accepted: 2, status: 504 },
+  { accepted: 2, status: 503 },
+  { accepted: 3, status: 504 },
 ])("a deletion by prefix that stops after $accepted writes", async ({ accepted, status }) => {
   const http = await HttpTester.start();
   onTestFinished(() => http.close());
   const { tester } = http;
   const client = tester.connect();
   await tester.replyOf(client, "MSET a1 1 a2 2");
-  // The first write is the operation's marker, which changes nothing.
+  // The first two writes change nothing: the check of permissions, and the operation's marker.
   let writes = 0;
   tester.server.batch.writeAdmission.errorForCommand = () =>
     writes++ < accepted ? null : "MISCONF full";
@@ -23,7 +24,7 @@ test.each([
 
 test.each([
   { pattern: "~b*", status: 403, left: 2 },
-  { pattern: "~a1", status: 504, left: 1 },
+  { pattern: "~a1", status: 403, left: 2 },
 ])("a deletion by prefix by a user with $pattern", async ({ pattern, status, left }) => {
   const http = await HttpTester.start();
   onTestFinished(() => http.close());

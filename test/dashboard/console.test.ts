@@ -71,7 +71,8 @@ describe.skipIf(lacksBrowser)("the console", () => {
     ["button", "Stop waiting"],
     ["link", "Keys"],
   ] as const)("a command that waits is canceled by the %s %s", async (role, name) => {
-    const blocked = async () => /blocked_clients:(\d+)/.exec(`${await db.command("INFO")}`)![1];
+    const blocked = async () =>
+      /blocked_clients:(\d+)/.exec((await db.command("INFO")) as string)![1];
     await page.getByLabel("Command").fill("BLPOP jobs 0");
     await page.keyboard.press("Enter");
     await page.getByText("Waiting…").waitFor();
