@@ -87,7 +87,11 @@ test.each(LIBRARY_BUGS)("the programs reveal the injected bug %s", async (bug) =
   injectBug(bug);
   const rules: string[] = [];
   for (let left = 20; left > 0 && rules.length === 0; left--) {
-    const findings = await new RandomPrograms([db], ++lastSeed).run(ROUNDS);
+    const findings = await new RandomPrograms([db], ++lastSeed).run(ROUNDS).catch((error) => {
+      // Without validation, the error of an outdated attempt escapes, and ends the run unchecked.
+      if (bug === "readsNotValidated" && /ID specified in XADD/.test(error.message)) return [];
+      throw error;
+    });
     rules.push(...findings.map(({ rule }) => rule));
   }
   expect(rules).toContainEqual(expect.stringMatching(RULES[bug]));
