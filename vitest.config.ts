@@ -39,7 +39,11 @@ const COMPUTING = {
   maxWorkers: availableParallelism(),
 };
 
-const WITH_PROCESSES = { ...COMMON, maxWorkers: PROCESS_FILES_AT_ONCE };
+const WITH_PROCESSES = {
+  ...COMMON,
+  setupFiles: ["test/support/process-setup.ts"],
+  maxWorkers: PROCESS_FILES_AT_ONCE,
+};
 
 const PROJECTS = [
   { ...COMPUTING, name: "unit", include: [`${IN_PROCESS}/**/*.test.ts`], exclude: [SLOW, SCALED] },

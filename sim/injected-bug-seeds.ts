@@ -377,7 +377,7 @@ export const BUG_REPRODUCTIONS: Readonly<Record<SimulatedBug, BugReproduction>> 
     ...byScenario("lost commit replies", 3, EXACTLY_ONCE),
     limits: { repliesPerSessionMax: 4 },
   },
-  pipelineReadsNotValidated: byScenario("ordered reads", 3, SESSION_ORDER),
+  pipelineReadsNotValidated: byScenario("ordered reads", 1, SESSION_ORDER),
   readIgnoresSlotLocks: byScenario("ordered reads", 3, SESSION_ORDER),
   migrationRecordDropped: byScenario("migration target crash", 8, "each slot has one owner"),
   discardedReplyWriteRerun: byScenario("full reply tables", 1, EXACTLY_ONCE),

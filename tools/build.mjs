@@ -12,7 +12,7 @@ import { brotliCompressSync, constants } from "node:zlib";
 import { makeBindingsConstant } from "./constant-bindings.mjs";
 import { fewerChunks } from "./fewer-chunks.mjs";
 import { minify, shortenCode, shortenLocals } from "./shorter-code.mjs";
-import { isKernelCurrent } from "./vector-kernel.mjs";
+import { isKernelCurrent, KERNELS } from "./kernels.mjs";
 
 export const root = dirname(dirname(fileURLToPath(import.meta.url)));
 const require = createRequire(import.meta.url);
@@ -42,7 +42,7 @@ async function build() {
   // After an interrupted build, files that the incremental compiler recorded may be missing.
   if (!existsSync(stampFile)) rmSync(compiled, { recursive: true, force: true });
   rmSync(stampFile, { force: true });
-  if (!isKernelCurrent() && !runNode(join(root, "tools", "vector-kernel.mjs"))) return false;
+  if (!KERNELS.every(isKernelCurrent) && !runNode(join(root, "tools", "kernels.mjs"))) return false;
   const stamp = sourceStamp();
   if (!runNode(compiler, "-p", join(root, "tsconfig.build.json"))) return false;
   rmSync(dist, { recursive: true, force: true });

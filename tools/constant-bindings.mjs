@@ -18,6 +18,7 @@ export function makeBindingsConstant(files) {
       if (node.type !== "ImportDeclaration") return [];
       return importEdits(node, chunks.get(resolve(dirname(file), node.source.value)));
     });
+    collectListEdits(chunk.program, chunk.text, edits);
     writeFileSync(file, applyEdits(chunk.text, edits));
   }
 }
@@ -61,6 +62,38 @@ function declarationEdits({ kind, declarations, start }, { assigned }) {
     init !== null && id.type === "Identifier" && !assigned.has(id.name);
   if (kind !== "var" || !declarations.every(isConstant)) return [];
   return [{ start, end: start + kind.length, text: "const" }];
+}
+
+/**
+ * Turns `const [a, b] = [x, y]` into `const a = x, b = y`. V8 compiles the former into ten times as
+ * much bytecode, which runs an iterator until it is optimized, and uses up the budget for inlining.
+ */
+function collectListEdits(node, text, edits) {
+  if (node === null || typeof node !== "object") return;
+  if (node.type === "VariableDeclaration" && node.kind !== "var")
+    for (const each of node.declarations) edits.push(...listEdits(each, text));
+  for (const key in node) collectListEdits(node[key], text, edits);
+}
+
+function listEdits({ id, init }, text) {
+  if (id.type !== "ArrayPattern" || init?.type !== "ArrayExpression") return [];
+  const [names, values] = [id.elements, init.elements];
+  const sourceOf = ({ start, end }) => text.slice(start, end);
+  // The fields of an object are read before the following values, which must not change them.
+  const isPlain = (name, at) =>
+    name?.type === "Identifier" ||
+    (name?.type === "ObjectPattern" &&
+      /^\{[\w$ ,:]*\}$/.test(sourceOf(name)) &&
+      values.slice(at + 1).every((value) => /^[\w$.#]+$/.test(sourceOf(value))));
+  if (names.length !== values.length || names.length === 0) return [];
+  if (values.some((value) => value === null || value.type === "SpreadElement")) return [];
+  if (!names.every(isPlain)) return [];
+  const blank = (start, end) => ({ start, end, text: text.slice(start, end).replace(/.+/g, "") });
+  return [
+    blank(id.start, values[0].start),
+    ...values.map(({ start }, at) => ({ start, end: start, text: `${sourceOf(names[at])} = ` })),
+    blank(values.at(-1).end, init.end),
+  ];
 }
 
 /** Exports a copy of each constant, so that the chunk's own code does not read it from a cell. */

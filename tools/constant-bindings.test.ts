@@ -38,3 +38,27 @@ test("makes only names that are never assigned constant", () => {
   expect(readFileSync(main!, "utf8")).toContain("const STEP = STEP$in;");
   expect(execFileSync(process.execPath, [main!], { encoding: "utf8" })).toBe("2 1 2 b y\n");
 });
+
+test("declares the names of a list one by one, unless that could change their values", () => {
+  const directory = mkdtempSync(join(tmpdir(), "kvorum-bindings-"));
+  onTestFinished(() => rmSync(directory, { recursive: true }));
+  const file = join(directory, "lists.mjs");
+  const source = `const box = { n: 1 };
+let [{ n }, a] = [box, 2], [b, c] = [
+  (0, 3),
+  (() => { const [x, y] = [2, 2]; return x * y; })(),
+];
+const [{ n: late }, d] = [box, ++box.n];
+const [e = 5, ...f] = [undefined, 6];
+const [g, h] = [...[7], 8];
+console.log(n, a, b, c, late, d, e, f[0], g, h);`;
+  writeFileSync(file, source);
+  makeBindingsConstant([file]);
+  const text = readFileSync(file, "utf8");
+  expect(text).toContain("let { n } = box, a = 2,");
+  expect(text).toContain("const x = 2, y = 2;");
+  expect(text.split("\n")).toHaveLength(source.split("\n").length);
+  expect(execFileSync(process.execPath, [file], { encoding: "utf8" })).toBe(
+    "1 2 3 4 2 2 5 6 7 8\n",
+  );
+});

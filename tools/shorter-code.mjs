@@ -1,5 +1,5 @@
-// Rewrites two patterns of the bundled server that are slow until V8 has fully optimized them. See
-// docs/decisions/0066-keep-the-work-of-a-round-small.md. It also minifies the code.
+// Rewrites patterns of the bundled server that are slow to load, or until V8 has optimized them.
+// See docs/decisions/0066-keep-the-work-of-a-round-small.md. It also minifies the code.
 import { readFileSync, writeFileSync } from "node:fs";
 import { createRequire } from "node:module";
 import { applyEdits, parseModule } from "./module-edits.mjs";
@@ -29,6 +29,7 @@ export function shortenCode(files) {
         names = withMembers(names, node, isInternal(node) ? (classes++).toString(36) : null);
       else if (node.type === "PrivateIdentifier") edits.push(...memberEdits(node, parent, names));
       else if (node.type === "ExpressionStatement") edits.push(...invariantEdits(node.expression));
+      else if (node.type === "ImportDeclaration") edits.push(...builtinEdits(node, text));
       for (const key in node) visit(node[key], node, names);
     };
     visit(program, null, new Map());
@@ -80,6 +81,19 @@ function memberEdits({ name, start, end }, parent, names) {
   if (plain === null) return [];
   const isBrandCheck = parent.type === "BinaryExpression";
   return [{ start, end, text: isBrandCheck ? `"${plain}"` : plain }];
+}
+
+/** An `import` of a built-in module evaluates all of its lazy members, which loads more modules. */
+function builtinEdits({ source, specifiers, start, end }, text) {
+  if (!source.value.startsWith("node:")) return [];
+  const module = `process.getBuiltinModule(${source.raw})`;
+  const constants = specifiers.map(
+    ({ local, imported }) =>
+      `const ${local.name} = ${module}${imported ? `.${imported.name}` : ""};`,
+  );
+  return [
+    { start, end, text: constants.join("") + text.slice(start, end).replaceAll(/[^\n]/g, "") },
+  ];
 }
 
 /** Turns `invariant(condition, rule)` into `(condition) || invariant(false, rule)`. */

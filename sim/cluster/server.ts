@@ -3,6 +3,7 @@ import type { Compression } from "../../src/base/compression.ts";
 import { COMMAND_WORK_MAX } from "../../src/commands/work.ts";
 import { evictionDefaults, type EvictionPolicy } from "../../src/replica/expiry/eviction-policy.ts";
 import { type ClusterEnvironment, ClusterNode } from "../../src/cluster/cluster-node.ts";
+import { loadSearch } from "../../src/cluster/search/loaded-engine.ts";
 import type { Scheduler } from "../../src/platform/clock.ts";
 import { nodeAuthenticator } from "../../src/platform/system/node-authenticator.ts";
 import type { SimHost } from "../../src/platform/simulated/sim-host.ts";
@@ -19,6 +20,9 @@ import type { MessageFaults } from "../../src/transport/testing/message-faults.t
 import type { WalSync } from "../../src/wal/wal-types.ts";
 import { connectToPrimary } from "./primary-connection.ts";
 import { simulatedScriptThreads } from "./script-threads.ts";
+
+// As a server does before it opens its ports.
+await loadSearch();
 
 /** The client port of every simulated machine. */
 export const CLIENT_PORT = 7_000;

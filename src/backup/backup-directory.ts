@@ -201,11 +201,6 @@ export class BackupDirectory {
     return `shard-${shard}/${padded(number)}${mark}${rest}`;
   }
 
-  /** Whether a file was fetched for this recovery point rather than for an earlier one. */
-  wasFetchedFor(name: string, number: number): boolean {
-    return numberOfFile(name) === number;
-  }
-
   /** Atomically creates or extends a recovery point. All its files must already be synced. */
   async commit(recoveryPoint: RecoveryPoint): Promise<void> {
     const { store, label } = this;

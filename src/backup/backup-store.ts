@@ -22,6 +22,8 @@ export interface BackupStore {
   readonly location: string;
   /** Null if the files are not encrypted. The store itself does not apply it. */
   readonly cipher: BackupCipher | null;
+  /** Whether only this process uses the files, so that their digests need not be SHA-256. */
+  readonly isTemporary?: boolean;
   /** Whether each access is a network request, and each sync uploads the whole file. */
   readonly isRemote: boolean;
   /**

@@ -124,18 +124,11 @@ export class Backup {
     try {
       return (await this.#extend()) ?? (await this.#takeRestorable());
     } catch (error) {
-      await this.#endDraft();
+      await this.endRecoveryPoint();
       throw isNoSpace(error) ? diskFullError(this.directory.directory) : error;
     } finally {
       this.#nodes.retryMissing();
     }
-  }
-
-  /**
-   * Stops extending the current recovery point. The next one first checks the files it builds on.
-   */
-  endRecoveryPoint(): Promise<void> {
-    return this.#endDraft();
   }
 
   /**
@@ -158,7 +151,7 @@ export class Backup {
 
   async close(): Promise<void> {
     this.#nodes.close();
-    await this.#endDraft();
+    await this.endRecoveryPoint();
     await this.directory.close();
   }
 
@@ -175,7 +168,7 @@ export class Backup {
     } catch (error) {
       if (!isTransientError(error)) throw error;
     }
-    await this.#endDraft();
+    await this.endRecoveryPoint();
     return null;
   }
 
@@ -201,7 +194,7 @@ export class Backup {
         .corruption;
       if (corruption === undefined) return recoveryPoint;
       if (isLast) throw corruption;
-      await this.#endDraft();
+      await this.endRecoveryPoint();
     }
   }
 
@@ -224,7 +217,7 @@ export class Backup {
       await this.#removeLeftovers((name, number) => number >= draft.number && !named.has(name));
     }
     this.#nodes.clearFailures();
-    if (!this.#host.isContinuous) await this.#endDraft();
+    if (!this.#host.isContinuous) await this.endRecoveryPoint();
     return recoveryPoint;
   }
 
@@ -466,8 +459,11 @@ export class Backup {
     }
   }
 
-  /** Closes the draft, and deletes its files unless it was committed. */
-  async #endDraft(): Promise<void> {
+  /**
+   * Stops extending the current recovery point, and deletes its files unless it was committed. The
+   * next one first checks the files it builds on.
+   */
+  async endRecoveryPoint(): Promise<void> {
     const draft = this.#draft;
     if (draft === null) return;
     this.#draft = null;

@@ -15,6 +15,7 @@ export class DirectoryStore implements BackupStore {
   readonly location: string;
   readonly cipher: BackupCipher | null;
   readonly isRemote = false;
+  isTemporary = false;
   readonly extendBytesMax: number = Infinity;
 
   constructor(disk: Disk, directory: string, cipher: BackupCipher | null) {

@@ -1,14 +1,10 @@
 // Replays shard splits outside a server. The first state of each target is saved in a temporary
 // directory until that shard is needed, so the source is replayed once for all of its targets, and
 // only one shard stays in memory. See docs/internals/backups.md.
-import { defaultNodeOptions } from "../cluster/node-environment.ts";
 import type { Disk } from "../platform/disk.ts";
 import { linkOrCopy, makeDirectories, syncFile } from "../platform/disk-file.ts";
 import { EMPTY_CONF } from "../raft/conf-change.ts";
-import { SnapshotInstaller } from "../replica/snapshots/snapshot-manager.ts";
 import { SnapshotStore } from "../replica/snapshots/snapshot-store.ts";
-import { ReplicaSnapshotStream } from "../replica/snapshots/snapshot-stream.ts";
-import { ValueFiles } from "../storage/disk/value-files.ts";
 import { removeTree } from "./new-node.ts";
 import { OfflineShard, openValues, type StateHost } from "./offline-shard.ts";
 import type { SharedCopies } from "./shared-copies.ts";
@@ -83,21 +79,15 @@ export class FirstStates {
    * @param valueDirectory Receives the state's value log files, unless it already has them.
    */
   async load(shard: number, index: number, valueDirectory: string | null): Promise<OfflineShard> {
-    const { disk, scheduler, cacheBytes } = this.#host;
+    const { disk, scheduler } = this.#host;
     const directory = this.#directoryOf(shard, index);
     if (valueDirectory !== null && (await disk.list(valueDirectory)).length === 0) {
       await linkFiles(disk, `${directory}/values`, valueDirectory);
     }
-    const values = await openValues(this.#host, valueDirectory);
-    const state = new OfflineShard(this.#host, shard, this.#hashSeed, values);
-    try {
-      const store = new SnapshotStore(disk, scheduler, `${directory}/snapshots`);
-      await store.read(await store.find(index), new SnapshotInstaller(state.applier, cacheBytes));
-    } catch (error) {
-      await state.close();
-      throw error;
-    }
-    return state;
+    const store = new SnapshotStore(disk, scheduler, `${directory}/snapshots`);
+    return OfflineShard.open(this.#host, shard, this.#hashSeed, valueDirectory, async (installer) =>
+      store.read(await store.find(index), installer),
+    );
   }
 
   /** Deletes all states. */
@@ -111,17 +101,9 @@ export class FirstStates {
   }
 
   async #emptyTarget(source: OfflineShard, shard: number, index: number): Promise<OfflineShard> {
-    const { disk, clock } = this.#host;
-    const directory = this.#directoryOf(shard, index);
+    const directory = `${this.#directoryOf(shard, index)}/values`;
     const values =
-      source.values &&
-      (await ValueFiles.open(
-        // Every fatal error is also thrown to the caller.
-        { disk, clock, onFatal: () => {} },
-        `${directory}/values`,
-        defaultNodeOptions.segmentBytes,
-        source.values.directory,
-      ));
+      source.values && (await openValues(this.#host, directory, source.values.directory));
     return new OfflineShard(this.#host, shard, this.#hashSeed, values);
   }
 
@@ -138,14 +120,7 @@ export class FirstStates {
     const position = { shard: ownership.shard, index, term, timeMs, ceilingMs: upperBoundMs };
     const meta = { ...position, orderMs: hlcMs, conf: EMPTY_CONF, members: "" };
     const directory = this.#directoryOf(ownership.shard, index);
-    const store = new SnapshotStore(
-      this.#host.disk,
-      this.#host.scheduler,
-      `${directory}/snapshots`,
-    );
-    await store.open();
-    const stream = new ReplicaSnapshotStream(applier, meta, values !== null, values !== null);
-    await store.save(stream, async () => values?.sync());
+    await target.save(`${directory}/snapshots`, meta);
     this.#saved.add(directory);
   }
 }

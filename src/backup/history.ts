@@ -81,26 +81,22 @@ export async function historyOf(
       const watch = async (values: string | null): Promise<WatchResult> => {
         const copies = new SharedCopies(host.disk);
         const context = { directory, chains: runs, firstStates, copies };
-        const replay = await ShardReplay.of({ ...host, onRead }, context, run, values);
-        try {
-          await replay.applyUpTo(run.watchAfterMs);
-          const watcher = new KeyWatcher(replay.state.applier, database, key, run.span);
-          await replay.applyUpTo(run.span.toMs);
-          // Copy the results, because the watcher keeps the whole shard in memory.
-          const { changes, txnChanges, spans, truncatedAtMs } = watcher;
-          const { commitTimes, partChanges, lockingTxn } = watcher;
-          return {
-            changes,
-            txnChanges,
-            spans,
-            truncatedAtMs,
-            commitTimes,
-            partChanges,
-            lockingTxn,
-          };
-        } finally {
-          await replay.state.close();
-        }
+        await using replay = await ShardReplay.of({ ...host, onRead }, context, run, values);
+        await replay.applyUpTo(run.watchAfterMs);
+        const watcher = new KeyWatcher(replay.state.applier, database, key, run.span);
+        await replay.applyUpTo(run.span.toMs);
+        // Copy the results, because the watcher keeps the whole shard in memory.
+        const { changes, txnChanges, spans, truncatedAtMs } = watcher;
+        const { commitTimes, partChanges, lockingTxn } = watcher;
+        return {
+          changes,
+          txnChanges,
+          spans,
+          truncatedAtMs,
+          commitTimes,
+          partChanges,
+          lockingTxn,
+        };
       };
       results.push(await (hasValues ? host.withDirectory(watch) : watch(null)));
     }

@@ -6,14 +6,12 @@ import { DATABASE_COUNT } from "../storage/keyspace.ts";
 import { EMPTY_CONF } from "../raft/conf-change.ts";
 import { SPLIT_TERM } from "../replica/apply/split-state.ts";
 import type { SnapshotMeta } from "../replica/snapshots/snapshot-file.ts";
-import { SnapshotStore } from "../replica/snapshots/snapshot-store.ts";
-import { ReplicaSnapshotStream } from "../replica/snapshots/snapshot-stream.ts";
 import { requireDiskSpace } from "./fetch-base.ts";
 import { FirstStates, type ReplayFiles } from "./first-states.ts";
 import { copyFiles, fillDirectory, metaWithVoters, writeNode } from "./new-node.ts";
 import { countExpired, renew, type RestoreRepair } from "./renewal.ts";
 import type { RestoreHost } from "./restore.ts";
-import { openValues, OfflineShard } from "./offline-shard.ts";
+import { OfflineShard } from "./offline-shard.ts";
 import { SharedCopies } from "./shared-copies.ts";
 
 /** Where and how the new cluster is created. */
@@ -122,9 +120,8 @@ export class NewCluster {
   }
 
   /** A shard without data or slots. The caller must close it. */
-  async emptyShard(shard: number): Promise<OfflineShard> {
-    const values = await openValues(this.host, this.valueDirectoryOf(shard));
-    return new OfflineShard(this.host, shard, this.#origin.hashSeed, values);
+  emptyShard(shard: number): Promise<OfflineShard> {
+    return OfflineShard.open(this.host, shard, this.#origin.hashSeed, this.valueDirectoryOf(shard));
   }
 
   /**
@@ -163,8 +160,9 @@ export class NewCluster {
     this.#snapshots.push(await this.#save(state));
   }
 
-  async #save({ applier, values }: OfflineShard): Promise<SnapshotMeta> {
-    const { disk, scheduler } = this.host;
+  async #save(state: OfflineShard): Promise<SnapshotMeta> {
+    const { applier, values } = state;
+    const { states } = this.host;
     const { appliedIndex: index, appliedTerm, timeMs, upperBoundMs } = applier;
     const { shard } = applier.keyspace.ownership;
     // A log that starts with the term of a split would be taken for one that depends on its source.
@@ -174,11 +172,15 @@ export class NewCluster {
       this.#voters,
     );
     const directory = `${this.#directories[0]}/snapshots/shard-${shard}`;
-    const store = new SnapshotStore(disk, scheduler, directory);
-    await store.open();
     const unused = values?.deletion.unused() ?? [];
-    const stream = new ReplicaSnapshotStream(applier, meta, values !== null, values !== null);
-    await store.save(stream, async () => values?.sync());
+    let saved = state;
+    if (states !== undefined && values === null) {
+      applier.restore(index, term, timeMs, upperBoundMs);
+      applier.members = meta.members;
+      states.set(shard, applier);
+      saved = await this.emptyShard(shard);
+    }
+    await saved.save(directory, meta);
     await values?.deletion.remove(unused);
     return meta;
   }

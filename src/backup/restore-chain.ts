@@ -1,7 +1,7 @@
 // Finds the recovery points of a backup, and the chain of files that restores a shard to a given
 // time.
 import { DbError } from "../base/errors.ts";
-import type { BackupDirectory } from "./backup-directory.ts";
+import { asCorruption, type BackupDirectory } from "./backup-directory.ts";
 import {
   type BaseSnapshot,
   filesOfBase,
@@ -121,14 +121,9 @@ export function timeText(timeMs: number): string {
 }
 
 /** Returns a recovery point, or the error if its file is missing or corrupt. */
-export async function recoveryPointOrError(
+export function recoveryPointOrError(
   directory: BackupDirectory,
   number: number,
 ): Promise<RecoveryPoint | DbError> {
-  try {
-    return await directory.recoveryPoint(number);
-  } catch (error) {
-    if (error instanceof DbError && error.code === "BACKUP_DAMAGED") return error;
-    throw error;
-  }
+  return directory.recoveryPoint(number).catch(asCorruption);
 }

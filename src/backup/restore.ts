@@ -39,6 +39,11 @@ export interface RestoreHost extends StateHost {
   readonly onProgress?: (done: number) => void;
   /** Receives each shard before it is saved, and the time at which its keys have their old TTLs. */
   readonly onShard?: (applier: Applier, nowMs: number) => void;
+  /**
+   * With the memory engine, receives the states in place of the snapshots, which stay empty. The
+   * directory is then usable only with these `NodeOptions.states`.
+   */
+  readonly states?: Map<number, Applier>;
 }
 
 /** The time to restore, and how to create the new cluster. */
@@ -191,37 +196,33 @@ async function copyShards(
   const postponed: number[] = [];
   for (let shard = wanted.shift(); shard !== undefined; shard = wanted.shift() ?? postponed.pop()) {
     const isFirstReplay = !records.has(shard);
-    const source = sourceOf(shard);
-    const { state, applyLog } = await source.open(cluster.valueDirectoryOf(shard), cluster.files);
-    try {
-      await applyLog(() => {});
-      const { keyspace } = state.applier;
-      if (shard === SYSTEM_SHARD && isFirstReplay) {
-        const plan: ShardPlan = decodePlan(readSystemValue(keyspace, PLAN_NAME));
-        if (plan.recovery !== undefined) return false;
-        for (const { id, splitFrom = 0 } of plan.shards.slice(1)) {
-          if (has(id) || plan.shards.every((each) => each.id !== splitFrom)) wanted.push(id);
-          else unsplit.set(id, splitFrom);
-        }
+    const opened = await sourceOf(shard).open(cluster.valueDirectoryOf(shard), cluster.files);
+    await using state = opened.state;
+    await opened.applyLog(() => {});
+    const { keyspace } = state.applier;
+    if (shard === SYSTEM_SHARD && isFirstReplay) {
+      const plan: ShardPlan = decodePlan(readSystemValue(keyspace, PLAN_NAME));
+      if (plan.recovery !== undefined) return false;
+      for (const { id, splitFrom = 0 } of plan.shards.slice(1)) {
+        if (has(id) || plan.shards.every((each) => each.id !== splitFrom)) wanted.push(id);
+        else unsplit.set(id, splitFrom);
       }
-      // Only the source's state shows whether a split has happened. The plan may lag or be ahead.
-      for (const [target, from] of isFirstReplay ? unsplit : []) {
-        if (from === shard && isSplitOff(keyspace, target)) wanted.push(target);
-      }
-      records.set(shard, committedTxns(keyspace));
-      const locks = preparedTxns(keyspace).filter(({ lock }) => isTxnLock(lock));
-      if (isFirstReplay && locks.some(({ coordinatorShard }) => !records.has(coordinatorShard))) {
-        postponed.push(shard);
-        continue;
-      }
-      const pending = pendingTxns(shard, locks, (coordinator) => records.get(coordinator));
-      const apply = ({ context }: Applier): void => {
-        for (const txn of pending) completeTxn(context, txn);
-      };
-      await cluster.add(state, timeMs, { apply }, [...unsplit.keys()]);
-    } finally {
-      await state.close();
     }
+    // Only the source's state shows whether a split has happened. The plan may lag or be ahead.
+    for (const [target, from] of isFirstReplay ? unsplit : []) {
+      if (from === shard && isSplitOff(keyspace, target)) wanted.push(target);
+    }
+    records.set(shard, committedTxns(keyspace));
+    const locks = preparedTxns(keyspace).filter(({ lock }) => isTxnLock(lock));
+    if (isFirstReplay && locks.some(({ coordinatorShard }) => !records.has(coordinatorShard))) {
+      postponed.push(shard);
+      continue;
+    }
+    const pending = pendingTxns(shard, locks, (coordinator) => records.get(coordinator));
+    const apply = ({ context }: Applier): void => {
+      for (const txn of pending) completeTxn(context, txn);
+    };
+    await cluster.add(state, timeMs, { apply }, [...unsplit.keys()]);
   }
   return true;
 }

@@ -4,12 +4,12 @@ import { DbError } from "../base/errors.ts";
 import { type EntryFrame, EntryFrameReader } from "../cluster/backup/entry-frames.ts";
 import { valueFileNameOf } from "../storage/disk/value-file.ts";
 import { makeDirectories, syncFile, writeAll } from "../platform/disk-file.ts";
-import { SnapshotInstaller } from "../replica/snapshots/snapshot-manager.ts";
+import type { SnapshotInstaller } from "../replica/snapshots/snapshot-manager.ts";
 import type { BackupDirectory } from "./backup-directory.ts";
 import type { ReplayFiles } from "./first-states.ts";
 import { piecesOf, type StoredFile, type StoredValues } from "./recovery-point.ts";
 import { timestampOf } from "./shard-fetcher.ts";
-import { openValues, OfflineShard, type StateHost } from "./offline-shard.ts";
+import { OfflineShard, type StateHost } from "./offline-shard.ts";
 import { corruptFileError, readStored } from "./stored-file.ts";
 import type { RestoreChain } from "./restore-chain.ts";
 
@@ -75,12 +75,8 @@ export class ShardReplay {
       const { firstStates } = context;
       if (!firstStates.has(shard, base.index)) {
         const sourceValues = valueDirectory && firstStates.newValueDirectory();
-        const replay = await ShardReplay.of(host, context, source, sourceValues);
-        try {
-          await replay.applyUpTo(base.orderMs);
-        } finally {
-          await replay.state.close();
-        }
+        await using replay = await ShardReplay.of(host, context, source, sourceValues);
+        await replay.applyUpTo(base.orderMs);
       }
       const state = await firstStates.load(shard, base.index, valueDirectory);
       return new ShardReplay(host, context, chain, state);
@@ -89,16 +85,14 @@ export class ShardReplay {
       await makeDirectories(host.disk, valueDirectory);
       await copyAllValues(host, context, base.values ?? [], valueDirectory);
     }
-    const values = await openValues(host, valueDirectory);
-    const state = new OfflineShard(host, shard, recoveryPoint.hashSeed, values);
-    const replay = new ShardReplay(host, context, chain, state);
-    try {
-      await replay.#load();
-    } catch (error) {
-      await state.close();
-      throw error;
-    }
-    return replay;
+    const state = await OfflineShard.open(
+      host,
+      shard,
+      recoveryPoint.hashSeed,
+      valueDirectory,
+      (installer) => loadBase(host, context.directory, base.snapshot, installer),
+    );
+    return new ShardReplay(host, context, chain, state);
   }
 
   /**
@@ -136,6 +130,10 @@ export class ShardReplay {
     );
   }
 
+  [Symbol.asyncDispose](): Promise<void> {
+    return this.state.close();
+  }
+
   /** Applies one entry. Returns false if the entry is after `timeMs`. */
   #apply(frame: EntryFrame, timeMs: number, path: string): boolean {
     const { applier } = this.state;
@@ -154,25 +152,31 @@ export class ShardReplay {
     return true;
   }
 
-  async #load(): Promise<void> {
-    const { snapshot } = this.#chain.base;
-    if (snapshot === null) return;
-    const installer = new SnapshotInstaller(this.state.applier, this.#host.cacheBytes);
-    try {
-      for await (const piece of readStored(this.#context.directory.store, snapshot)) {
-        installer.add(piece);
-        this.#host.onRead?.(piece.length);
-        await installer.betweenChunks();
-      }
-      installer.finish();
-    } catch (error) {
-      if (!(error instanceof DbError) || error.code !== "SNAPSHOT_CORRUPT") throw error;
-      throw corruptFileError(this.#pathOf(snapshot), `cannot be loaded: ${error.message}`);
-    }
-  }
-
   #pathOf({ name }: StoredFile): string {
     return `${this.#context.directory.directory}/${name}`;
+  }
+}
+
+async function loadBase(
+  host: ReplayHost,
+  { store }: BackupDirectory,
+  snapshot: StoredFile | null,
+  installer: SnapshotInstaller,
+): Promise<void> {
+  if (snapshot === null) return;
+  try {
+    for await (const piece of readStored(store, snapshot, true)) {
+      installer.add(piece);
+      host.onRead?.(piece.length);
+      await installer.betweenChunks();
+    }
+    installer.finish();
+  } catch (error) {
+    if (!(error instanceof DbError) || error.code !== "SNAPSHOT_CORRUPT") throw error;
+    throw corruptFileError(
+      `${store.location}/${snapshot.name}`,
+      `cannot be loaded: ${error.message}`,
+    );
   }
 }
 

@@ -1,9 +1,10 @@
 // Writes and reads the files of a backup in pieces, with SHA-256 verification and optional
 // encryption.
-import { createHash, type Hash } from "node:crypto";
+import { createHash } from "node:crypto";
 import { pack } from "../base/byte-cursor.ts";
 import { viewOf } from "../base/bytes.ts";
 import { DbError } from "../base/errors.ts";
+import { crc64 } from "../commands/rdb/crc64.ts";
 import { readAhead } from "../platform/read-ahead.ts";
 import type { BackupStore, FileReader, FileWriter } from "./backup-store.ts";
 import type { StoredFile } from "./recovery-point.ts";
@@ -31,15 +32,35 @@ export interface BackupCipher {
   startDecrypting(name: string, head: Uint8Array): (piece: Uint8Array) => Uint8Array | null;
 }
 
+/** The digest of the bytes that have been added so far. */
+interface Digest {
+  add(bytes: Uint8Array): unknown;
+  text(): string;
+}
+
+/** A temporary backup uses CRC-64, because SHA-256 would take a fifth of an export's time. */
+function digestFor({ isTemporary }: BackupStore): Digest {
+  if (isTemporary !== true) {
+    const hash = createHash("sha256");
+    return { add: (bytes) => hash.update(bytes), text: () => hash.copy().digest("hex") };
+  }
+  let sum = { high: 0, low: 0 };
+  return {
+    add: (bytes) => (sum = crc64(bytes, 0, bytes.length, sum)),
+    text: () => `${sum.high} ${sum.low}`,
+  };
+}
+
 /** Writes one backup file, and computes its digest. */
 export class StoredWriter {
   readonly #name: string;
   readonly #file: FileWriter;
-  readonly #hash: Hash = createHash("sha256");
+  readonly #digest: Digest;
   #encrypt: EncryptPiece | null = null;
   #bytes = 0;
 
-  private constructor(name: string, file: FileWriter) {
+  private constructor(name: string, file: FileWriter, digest: Digest) {
+    this.#digest = digest;
     this.#name = name;
     this.#file = file;
   }
@@ -51,7 +72,7 @@ export class StoredWriter {
     expectedBytes: number | null,
   ): Promise<StoredWriter> {
     const file = await store.create(name, expectedBytes);
-    const writer = new StoredWriter(name, file);
+    const writer = new StoredWriter(name, file, digestFor(store));
     try {
       const encryption = store.cipher?.startEncrypting(name);
       if (encryption !== undefined) await file.append(framed(encryption.head));
@@ -67,7 +88,7 @@ export class StoredWriter {
     const writing = this.#file.append(
       this.#encrypt === null ? bytes : encryptPieces(bytes, this.#encrypt),
     );
-    this.#hash.update(bytes);
+    this.#digest.add(bytes);
     this.#bytes += bytes.length;
     await writing;
   }
@@ -75,7 +96,7 @@ export class StoredWriter {
   /** Syncs the file, and returns its current length and digest. */
   async sync(): Promise<StoredFile> {
     await this.#file.sync();
-    return { name: this.#name, bytes: this.#bytes, sha256: this.#hash.copy().digest("hex") };
+    return { name: this.#name, bytes: this.#bytes, sha256: this.#digest.text() };
   }
 
   close(): Promise<void> {
@@ -85,26 +106,27 @@ export class StoredWriter {
 
 /**
  * Yields the contents of a file in pieces. The digest is verified only after the last piece.
- *
+ * @param reuse If true, a piece is valid only until the next one is requested.
  * @throws DbError `BACKUP_DAMAGED`, with the file's name.
  */
 export async function* readStored(
   store: BackupStore,
   stored: StoredFile,
+  reuse = false,
 ): AsyncGenerator<Uint8Array> {
   const path = `${store.location}/${stored.name}`;
   const file = await store.open(stored.name);
   if (file === null) throw corruptFileError(path, "is missing");
-  const hash = createHash("sha256");
+  const digest = digestFor(store);
   let left = stored.bytes;
   try {
     const { cipher } = store;
     const pieces =
       cipher === null
-        ? readAhead(file, 0, left, READ_BYTES, false)
+        ? readAhead(file, 0, left, READ_BYTES, reuse)
         : decryptPieces(file, stored, cipher);
     for await (const piece of pieces) {
-      hash.update(piece);
+      digest.add(piece);
       left -= piece.length;
       yield piece;
     }
@@ -112,7 +134,7 @@ export async function* readStored(
     await file.close();
   }
   if (left > 0) throw corruptFileError(path, `is truncated: ${left} bytes are missing`);
-  if (hash.digest("hex") !== stored.sha256)
+  if (digest.text() !== stored.sha256)
     throw corruptFileError(path, "is corrupt or has been replaced: its checksum does not match");
 }
 

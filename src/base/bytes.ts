@@ -1,7 +1,7 @@
 // Helpers that copy, compare and encode bytes while avoiding native calls and allocations.
 
 /** Up to this length, a loop over `DataView` is faster than `TypedArray.set`. */
-const LOOP_BYTES_MAX = 256;
+export const LOOP_BYTES_MAX = 256;
 
 /**
  * Copies bytes between two ranges, which must not overlap.
@@ -66,6 +66,10 @@ export function equalBytes(
   rightAt: number,
   length: number,
 ): boolean {
+  if (length > LOOP_BYTES_MAX) {
+    const range = left.subarray(leftAt, leftAt + length);
+    return Buffer.compare(range, right.subarray(rightAt, rightAt + length)) === 0;
+  }
   for (let at = 0; at < length; at++) {
     if (left[leftAt + at] !== right[rightAt + at]) return false;
   }

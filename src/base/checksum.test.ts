@@ -3,7 +3,8 @@ import { Buffer } from "node:buffer";
 import * as fc from "fast-check";
 import { crc32 as builtin } from "node:zlib";
 import { describe, expect, test } from "vitest";
-import { crc32 } from "./checksum.ts";
+import { viewOf } from "./bytes.ts";
+import { crc32, crc32OfFrame } from "./checksum.ts";
 
 describe("crc32", () => {
   test("has the check value of CRC-32/ISO-HDLC", () => {
@@ -14,6 +15,14 @@ describe("crc32", () => {
     const bytes = Buffer.alloc(length + 20);
     for (let at = 0; at < bytes.length; at++) bytes[at] = at * 13;
     expect(crc32(bytes, 7, length)).toBe(builtin(bytes.subarray(7, 7 + length)));
+  });
+
+  test("of a frame agrees with zlib for every length of the body", () => {
+    const bytes = Uint8Array.from({ length: 320 }, (_, at) => at * 13);
+    for (let length = 0; length <= 300; length++) {
+      const expected = builtin(bytes.subarray(15, 15 + length), builtin(bytes.subarray(3, 11)));
+      expect(crc32OfFrame(bytes, viewOf(bytes), 3, 15, length)).toBe(expected | 0);
+    }
   });
 
   test("can be computed in parts of any size", async () => {

@@ -13,6 +13,8 @@ export const Wakeup = {
   timers: 8,
   /** Eviction and the memory budget of writes: a limit on memory may apply. */
   memory: 16,
+  /** The compaction of the keyspace: memory has been freed, or is about to be. */
+  garbage: 32,
 } as const;
 
 /**

@@ -1,11 +1,11 @@
 // Assembles a node and its server on the real platform, for the CLI and for embedded databases.
-import type { LogMessage } from "../base/log-messages.ts";
 import { DbError } from "../base/errors.ts";
 import { ClusterNode } from "../cluster/cluster-node.ts";
 import {
   defaultNodeOptions,
   type NodeOptions,
   DEFAULT_REPLICATION_FACTOR,
+  type NodeEnvironment,
 } from "../cluster/node-environment.ts";
 import type { Clock, Scheduler } from "../platform/clock.ts";
 import type { Disk } from "../platform/disk.ts";
@@ -60,11 +60,7 @@ export interface HostPlatform {
 }
 
 /** Receives the node's log messages. */
-export type NodeLogReporter = (
-  level: "info" | "warn" | "error",
-  message: LogMessage,
-  fields: Readonly<Record<string, string | number | boolean | null>>,
-) => void;
+export type NodeLogReporter = NodeEnvironment["report"];
 
 /** Returns the platform services of the host that this process runs on. */
 export function hostPlatformOf(report: NodeLogReporter, isEmbedded = false): HostPlatform {
@@ -94,6 +90,9 @@ export async function openCluster(
   const { bind, announce, peerPort, port, clusterPort, httpPort, secret, join } = config;
   const { bootstrapExpect, data: directory, fsync: sync, zone, hostLabel } = config;
   const { acceptLoss, engine, compression, cacheBytes } = config;
+  // Some writes need it, and a replica that cannot apply an entry has to stop.
+  if (!("WebAssembly" in globalThis))
+    throw new DbError("BAD_OPTION", "Kvorum needs WebAssembly: start Node.js without --jitless");
   if (sync === "always" && platform.disk instanceof NodeDisk) platform.disk.requireFullSync();
   const own = {
     directory,

@@ -5,9 +5,9 @@ import { monitorEventLoopDelay, performance } from "node:perf_hooks";
 import { getHeapStatistics } from "node:v8";
 import { memoryLimit } from "../platform/system/control-groups.ts";
 import { usableCores } from "../platform/system/cores.ts";
+import { isSearchLoaded, searchEngine } from "../cluster/search/loaded-engine.ts";
 import { isOutOfDescriptors } from "../platform/system/descriptors.ts";
 import { nodeScheduler } from "../platform/system/node-scheduler.ts";
-import { untouchedKernelBytes } from "../search/vectors/kernel.ts";
 import type { ProcessView } from "../server/node-view.ts";
 
 /** The sampling interval of the event loop delay monitor. */
@@ -182,12 +182,13 @@ export class ProcessMeter {
     const memory = this.#readMemory();
     const [cpu, threadCpu] = [process.cpuUsage(), process.threadCpuUsage()];
     this.#rssPeakBytes = Math.max(this.#rssPeakBytes, memory.rss);
+    const untouchedBytes = isSearchLoaded() ? searchEngine().untouchedKernelBytes() : 0;
     return {
       rssBytes: memory.rss,
       rssPeakBytes: this.#rssPeakBytes,
       heapUsedBytes: memory.heapUsed,
       heapTotalBytes: memory.heapTotal,
-      externalBytes: Math.max(memory.arrayBuffers, memory.external - untouchedKernelBytes()),
+      externalBytes: Math.max(memory.arrayBuffers, memory.external - untouchedBytes),
       systemBytes: this.#systemBytes,
       cpuUserSeconds: cpu.user / 1e6,
       cpuSystemSeconds: cpu.system / 1e6,

@@ -2,7 +2,7 @@
 // all other bytes, so these are read again, and carried through the parser as lone surrogates.
 import { isUtf8 } from "node:buffer";
 import { existsSync, readFileSync } from "node:fs";
-import type { Command } from "commander";
+import { type Command, InvalidArgumentError } from "commander";
 import { DbError } from "../base/errors.ts";
 
 /** The heading of the connection flags in the help. */
@@ -43,6 +43,22 @@ export function readBytes(text: string): Buffer {
 export function collectBytes(text: string, earlier: Buffer[] = []): Buffer[] {
   earlier.push(readBytes(text));
   return earlier;
+}
+
+/** Parses the value of a flag or an argument. */
+export type NumberParser = (text: string) => number;
+
+/** Returns a parser for numbers in a format and a range. Others fail with `message`. */
+export function numberParser(
+  message: string,
+  format: RegExp = /^\d+$/,
+  min: number = -Infinity,
+  max: number = Infinity,
+): NumberParser {
+  return (text) => {
+    if (format.test(text) && Number(text) >= min && Number(text) <= max) return Number(text);
+    throw new InvalidArgumentError(message);
+  };
 }
 
 /** Rejects invalid UTF-8 in the arguments that are used as text, such as paths and passwords. */

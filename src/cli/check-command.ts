@@ -9,7 +9,7 @@ import { nodeScheduler } from "../platform/system/node-scheduler.ts";
 import { ProgressLine } from "../terminal/progress-line.ts";
 import { repair, REPAIR_HELP } from "./repair.ts";
 import { bytesText } from "../base/sizes.ts";
-import { counted } from "./backup/restore-notices.ts";
+import { counted } from "../import/import-progress.ts";
 import { printResult } from "./confirm.ts";
 
 interface CheckFlags {
@@ -50,14 +50,10 @@ export function addCheckCommand(program: Command): void {
 }
 
 async function check(directory: string): Promise<CheckReport> {
-  const progress = new ProgressLine();
-  try {
-    return await checkDirectory(new NodeDisk(), nodeScheduler, directory, (what, done) => {
-      progress.show(what, done);
-    });
-  } finally {
-    progress.end();
-  }
+  using progress = new ProgressLine();
+  return await checkDirectory(new NodeDisk(), nodeScheduler, directory, (what, done) => {
+    progress.show(what, done);
+  });
 }
 
 function linesOf(report: CheckReport): string[] {

@@ -1,12 +1,12 @@
 // The connection and authentication flags that all client subcommands share. They follow redis-cli.
 import { readFileSync } from "node:fs";
-import { type Command, InvalidArgumentError, Option } from "commander";
+import { type Command, Option } from "commander";
 import { DbError } from "../base/errors.ts";
 import type { ClientTls } from "../platform/system/client-socket.ts";
 import { type ClientAddress, type RespClient, withAddress } from "../client/resp-client.ts";
 import { infoFieldsOf } from "../client/replies.ts";
 import { HTTP_PORT_OFFSET, derivedPort } from "../bootstrap/node-config.ts";
-import { CONNECT_GROUP } from "./arguments.ts";
+import { CONNECT_GROUP, type NumberParser, numberParser } from "./arguments.ts";
 
 /** The parsed connection flags. */
 export interface ConnectFlags {
@@ -36,25 +36,21 @@ export function addConnectFlags(command: Command): Command {
     "-a, --pass <password>",
     "password; prefer the environment variable, which is not visible in the process list",
   );
-  const options = [
-    new Option("-h, --host <host>", "server host").default("127.0.0.1"),
-    new Option("-p, --port <port>", "server port").default(6379).argParser(readPort),
-    password.env("KVORUM_CLI_AUTH").default("", "none"),
-    new Option("--user <name>", "user to authenticate as").default("", "the default user"),
-    new Option("--tls", "use TLS; implied by --cacert, --cert and --insecure").default(false),
-    new Option(
-      "--cacert <file>",
-      "CA certificate to verify the server (default: the system's CAs)",
-    ),
-    new Option("--cert <file>", "client certificate for mutual TLS"),
-    new Option("--key <file>", "private key for --cert"),
-    new Option("--insecure", "do not verify the server's certificate (for testing only)").default(
-      false,
-    ),
-  ];
-  command.helpOption("--help", "display help for command");
-  for (const option of options) command.addOption(option.helpGroup(CONNECT_GROUP));
-  return command;
+  return command
+    .helpOption("--help", "display help for command")
+    .optionsGroup(CONNECT_GROUP)
+    .option("-h, --host <host>", "server host", "127.0.0.1")
+    .option("-p, --port <port>", "server port", readPort, 6379)
+    .addOption(password.env("KVORUM_CLI_AUTH").default("", "none"))
+    .addOption(
+      new Option("--user <name>", "user to authenticate as").default("", "the default user"),
+    )
+    .option("--tls", "use TLS; implied by --cacert, --cert and --insecure", false)
+    .option("--cacert <file>", "CA certificate to verify the server (default: the system's CAs)")
+    .option("--cert <file>", "client certificate for mutual TLS")
+    .option("--key <file>", "private key for --cert")
+    .option("--insecure", "do not verify the server's certificate (for testing only)", false)
+    .optionsGroup("");
 }
 
 /**
@@ -88,8 +84,7 @@ export function addHttpFlags(command: Command): Command {
  * @throws DbError `NO_HTTP` if the server runs without HTTP.
  */
 export async function httpAddressOf(flags: HttpFlags): Promise<ClientAddress> {
-  const address = addressOf(flags);
-  return { ...address, port: flags.httpPort ?? (await queryHttpPort(flags)) };
+  return { ...addressOf(flags), port: flags.httpPort ?? (await queryHttpPort(flags)) };
 }
 
 async function queryHttpPort(flags: ConnectFlags): Promise<number> {
@@ -139,10 +134,9 @@ export function readPem(flag: string, path: string | undefined): Buffer | undefi
 }
 
 /** Parses a port to connect to, so 0 is rejected. */
-export function readPort(text: string): number {
-  const value = Number(text);
-  if (!/^\d+$/.test(text) || value < 1 || value > 65_535) {
-    throw new InvalidArgumentError("Expected a port number from 1 to 65535.");
-  }
-  return value;
-}
+export const readPort: NumberParser = numberParser(
+  "Expected a port number from 1 to 65535.",
+  /^\d+$/,
+  1,
+  65_535,
+);

@@ -57,7 +57,7 @@ export function addConvertCommand(program: Command): void {
 }
 
 async function convert(directory: string, engine: Engine): Promise<Conversion> {
-  const progress = new ProgressLine();
+  using progress = new ProgressLine();
   progress.show(`reading ${directory}`, null);
   let shownPercent = -1;
   const onProgress = (done: number): void => {
@@ -73,11 +73,7 @@ async function convert(directory: string, engine: Engine): Promise<Conversion> {
     cacheBytes: defaultCacheBytes(1),
     onProgress,
   };
-  try {
-    return await convertDirectory(host, directory, engine);
-  } finally {
-    progress.end();
-  }
+  return await convertDirectory(host, directory, engine);
 }
 
 function describe(done: readonly Conversion[]): string {

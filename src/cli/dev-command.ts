@@ -1,6 +1,6 @@
 // `kvorum dev`: runs a cluster on this host, for development and for trying out failures. The nodes
 // are child processes, which it monitors and stops but never restarts.
-import { type Command, InvalidArgumentError, Option } from "commander";
+import { type Command, Option } from "commander";
 import { type ChildProcess, spawn } from "node:child_process";
 import { existsSync, mkdirSync, mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
@@ -11,6 +11,7 @@ import { fileURLToPath } from "node:url";
 import { shellQuote } from "../base/shell-quote.ts";
 import { IDENTITY_FILE } from "../cluster/data-dir/identity.ts";
 import { votersWanted } from "../cluster/membership/membership-rules.ts";
+import { numberParser } from "./arguments.ts";
 import { readRunningStatus } from "./cluster/cluster-status.ts";
 import { HTTP_PORT_OFFSET, derivedPort, PEER_PORT_OFFSET } from "../bootstrap/node-config.ts";
 import { handleSignals } from "../daemon/signals.ts";
@@ -67,7 +68,7 @@ class DevCluster {
   readonly #directory: string;
   readonly #nodes: DevNode[] = [];
   #stopping = false;
-  #resolveExitCode: (code: number) => void = () => {};
+  readonly #exitCode = Promise.withResolvers<number>();
 
   constructor(options: DevOptions) {
     this.#options = options;
@@ -79,9 +80,7 @@ class DevCluster {
 
   /** Runs until a signal arrives or no node is left. Resolves with the exit code. */
   async run(): Promise<number> {
-    const ended = new Promise<number>((resolveEnd) => {
-      this.#resolveExitCode = resolveEnd;
-    });
+    const ended = this.#exitCode.promise;
     handleSignals(() => this.#stop());
     mkdirSync(this.#directory, { recursive: true });
     // Otherwise, two clusters that start together could each run some of the nodes.
@@ -168,7 +167,7 @@ class DevCluster {
     node.alive = false;
     const left = this.#nodes.filter((each) => each.alive).length;
     if (!this.#stopping) this.#reportExit(node, code, signal, left);
-    if (left === 0) this.#resolveExitCode(this.#stopping ? 0 : 1);
+    if (left === 0) this.#exitCode.resolve(this.#stopping ? 0 : 1);
   }
 
   #reportExit(node: DevNode, code: number | null, signal: string | null, left: number): void {
@@ -191,16 +190,15 @@ class DevCluster {
   }
 
   #stop(): void {
-    if (this.#stopping) {
-      for (const node of this.#nodes) if (node.alive) node.child.kill("SIGKILL");
-      return;
-    }
+    if (this.#stopping) return this.#signalAll("SIGKILL");
     this.#stopping = true;
-    for (const node of this.#nodes) if (node.alive) node.child.kill("SIGTERM");
-    if (this.#nodes.every((node) => !node.alive)) this.#resolveExitCode(0);
-    setTimeout(() => {
-      for (const node of this.#nodes) if (node.alive) node.child.kill("SIGKILL");
-    }, STOP_MS_MAX).unref();
+    this.#signalAll("SIGTERM");
+    if (this.#nodes.every((node) => !node.alive)) this.#exitCode.resolve(0);
+    setTimeout(() => this.#signalAll("SIGKILL"), STOP_MS_MAX).unref();
+  }
+
+  #signalAll(signal: NodeJS.Signals): void {
+    for (const node of this.#nodes) if (node.alive) node.child.kill(signal);
   }
 
   /**
@@ -260,18 +258,9 @@ export function addDevCommand(program: Command): void {
         "exit. Prints a line that contains `ready` when all nodes are serving and all voters " +
         "have joined.",
     )
-    .addOption(new Option("--nodes <n>", "number of nodes, 1 to 9").default(3).argParser(readNodes))
-    .addOption(
-      new Option("--port <port>", "client port of the first node")
-        .default(7000)
-        .argParser(readFirstPort),
-    )
-    .addOption(
-      new Option(
-        "--data <dir>",
-        "directory in which to keep the data (default: a temporary directory)",
-      ),
-    )
+    .option("--nodes <n>", "number of nodes, 1 to 9", readNodes, 3)
+    .option("--port <port>", "client port of the first node", readFirstPort, 7000)
+    .option("--data <dir>", "directory in which to keep the data (default: a temporary directory)")
     .addOption(
       new Option("--fsync <when>", "when to sync writes to disk, as for kvorum server")
         .choices(["always", "everysec", "no"])
@@ -284,15 +273,5 @@ export function addDevCommand(program: Command): void {
     });
 }
 
-function readNodes(text: string): number {
-  if (!/^[1-9]$/.test(text)) throw new InvalidArgumentError("Expected a number from 1 to 9.");
-  return Number(text);
-}
-
-function readFirstPort(text: string): number {
-  const value = Number(text);
-  if (!/^\d+$/.test(text) || value < 1 || value > 65_500) {
-    throw new InvalidArgumentError("Expected a port number from 1 to 65500.");
-  }
-  return value;
-}
+const readNodes = numberParser("Expected a number from 1 to 9.", /^[1-9]$/);
+const readFirstPort = numberParser("Expected a port number from 1 to 65500.", /^\d+$/, 1, 65_500);

@@ -1,6 +1,7 @@
 // A minimal client for a node's HTTP API, used by the CLI subcommands.
 import { request as requestClear } from "node:http";
 import { request as requestTls } from "node:https";
+import { buffer } from "node:stream/consumers";
 import { DbError } from "../base/errors.ts";
 import { missingCertificateError } from "../platform/system/client-socket.ts";
 import type { ClientAddress } from "../client/resp-client.ts";
@@ -72,26 +73,16 @@ function send(
   const options = { host, port, method, path, headers, timeout: idleMsMax };
   return new Promise((resolve, reject) => {
     const fail = (error: Error): void => {
-      const certificateError = missingCertificateError(error, tls);
-      if (certificateError !== null) {
-        reject(certificateError);
-        return;
-      }
       const message = `cannot reach the HTTP port of ${host}:${port}: ${error.message}`;
-      reject(new DbError("CONNECT_FAILED", message));
+      reject(missingCertificateError(error, tls) ?? new DbError("CONNECT_FAILED", message));
     };
     const request =
       tls === null ? requestClear(options) : requestTls({ ...options, ...definedTlsOptions(tls) });
     request.on("error", fail);
     request.on("timeout", () => request.destroy(new Error("the request timed out")));
     request.on("response", (response) => {
-      const parts: Buffer[] = [];
-      response.on("data", (part: Buffer) => parts.push(part));
-      response.on("error", fail);
-      response.on("end", () => {
-        const { statusCode = 0 } = response;
-        resolve({ status: statusCode, text: Buffer.concat(parts).toString() });
-      });
+      const status = response.statusCode ?? 0;
+      buffer(response).then((body) => resolve({ status, text: body.toString() }), fail);
     });
     request.end();
   });

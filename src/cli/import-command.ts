@@ -1,12 +1,12 @@
 // `kvorum import`: imports the data of Redis or Valkey, from a running server or from its files.
-import { setMaxListeners } from "node:events";
-import { type Command, InvalidArgumentError, Option } from "commander";
+import type { Command } from "commander";
 import { DbError } from "../base/errors.ts";
-import { rejectFlags } from "./arguments.ts";
+import { numberParser, rejectFlags } from "./arguments.ts";
 import { acceptOmissionsOption, omissionExitCode } from "./exit-codes.ts";
 import { addConnectFlags, addressOf, type ConnectFlags } from "./connect-flags.ts";
 import { runImport } from "../import/import.ts";
-import type { ImportPlan, TargetPlan } from "../import/context.ts";
+import { type ImportPlan, retryController, type TargetPlan } from "../import/context.ts";
+import { setBulkLoading } from "../daemon/config/v8-options.ts";
 import { importFiles } from "../import/files/import-files.ts";
 import { detach, follow } from "../import/follow/follow.ts";
 import { currentState } from "../import/follow/source-state.ts";
@@ -34,8 +34,7 @@ The exit status is 0 if all keys were imported and no differences were found,
 2 if other data was left behind, such as functions or a search index, 130 if
 the command was interrupted, and 1 otherwise.`;
 
-const LIVE_MIGRATION_GROUP = "Live migration:";
-const SOURCE_TLS_GROUP = "TLS to the source:";
+const SOURCE_TLS_FLAGS = ["--source-cacert", "--source-cert", "--source-key", "--source-insecure"];
 const EXIT_INTERRUPTED = 130;
 
 interface ImportFlags extends ConnectFlags {
@@ -86,7 +85,7 @@ export function addImportCommand(program: Command): void {
       "redis://[user:password@]host[:port][/database] (rediss:// for TLS), an RDB file, an " +
         "append-only file or its directory, or - for standard input",
     )
-    .addOption(new Option("--db <number>", "import only this database").argParser(readDatabase))
+    .option("--db <number>", "import only this database", readDatabase)
     .option(
       "--replace",
       "import even if Kvorum has keys, and overwrite keys that exist in both",
@@ -96,36 +95,38 @@ export function addImportCommand(program: Command): void {
     .option("--delete", "with --replace, delete keys that the source does not have", false)
     .option("--compare", "compare the source with Kvorum without copying anything", false)
     .addOption(acceptOmissionsOption())
-    .addHelpText("after", EXAMPLES);
-  const following = [
-    new Option("--follow", "keep replicating writes from Redis, and resume after an interruption"),
-    new Option("--finish", "replicate until Redis receives no more writes, then compare and exit"),
-    new Option("--quick", "skip the final comparison, unless data may be missing"),
-    new Option(
+    .addHelpText("after", EXAMPLES)
+    .optionsGroup("Live migration:")
+    .option(
+      "--follow",
+      "keep replicating writes from Redis, and resume after an interruption",
+      false,
+    )
+    .option(
+      "--finish",
+      "replicate until Redis receives no more writes, then compare and exit",
+      false,
+    )
+    .option("--quick", "skip the final comparison, unless data may be missing", false)
+    .option(
       "--detach",
       "end an unfinished import without its source, and keep the data imported so far",
-    ),
-  ];
-  for (const option of following)
-    command.addOption(option.default(false).helpGroup(LIVE_MIGRATION_GROUP));
-  const tls = [
-    new Option(
+      false,
+    )
+    .optionsGroup("TLS to the source:")
+    .option(
       "--source-cacert <file>",
       "CA certificates for verifying the source (default: the system's CAs)",
-    ),
-    new Option("--source-cert <file>", "client certificate to present to the source"),
-    new Option("--source-key <file>", "private key of the client certificate"),
-    new Option(
-      "--source-insecure",
-      "do not verify the source's certificate (for testing only)",
-    ).default(false),
-  ];
-  for (const option of tls) command.addOption(option.helpGroup(SOURCE_TLS_GROUP));
+    )
+    .option("--source-cert <file>", "client certificate to present to the source")
+    .option("--source-key <file>", "private key of the client certificate")
+    .option("--source-insecure", "do not verify the source's certificate (for testing only)", false)
+    .optionsGroup("");
   command.action(async (source: string | undefined, flags: ImportFlags) => {
     if (source === undefined && !flags.detach)
       command.error("error: missing required argument 'source'");
-    const tlsFlags = tls.map(({ long }) => long!);
-    if (!isUrl(source ?? "")) rejectFlags(command, tlsFlags, "unless the source is a server");
+    if (!isUrl(source ?? ""))
+      rejectFlags(command, SOURCE_TLS_FLAGS, "unless the source is a server");
     process.exitCode = await importFrom(source, flags);
   });
 }
@@ -133,9 +134,7 @@ export function addImportCommand(program: Command): void {
 async function importFrom(source: string | undefined, flags: ImportFlags): Promise<number> {
   const conflict = conflictOf(source, flags);
   if (conflict !== null) throw new DbError("BAD_CONFIG", conflict);
-  const ended = new AbortController();
-  // Lift the listener limit, because every key that waits for a retry adds an abort listener.
-  setMaxListeners(0, ended.signal);
+  const ended = retryController();
   const target = targetPlanOf(flags, ended.signal);
   const { run, advice } = taskOf(source, flags, target);
   const end = (): void => {
@@ -199,6 +198,7 @@ function taskOf(source: string | undefined, flags: ImportFlags, target: TargetPl
   }
   if (!isUrl(source)) {
     const run: ImportTask["run"] = async () => {
+      setBulkLoading();
       const isComplete = await importFiles(source, target);
       return [isComplete, fileImportSummary(isComplete, target)];
     };
@@ -281,8 +281,4 @@ function planOf(url: string, flags: ImportFlags, target: TargetPlan): ImportPlan
   return { ...target, source, sourceName: "Redis", database: target.database ?? database };
 }
 
-function readDatabase(text: string): number {
-  if (!/^\d{1,6}$/.test(text))
-    throw new InvalidArgumentError("The database must be a non-negative integer.");
-  return Number(text);
-}
+const readDatabase = numberParser("The database must be a non-negative integer.", /^\d{1,6}$/);

@@ -1,5 +1,5 @@
 // `kvorum prefix`: counts, measures, expires or deletes all keys that start with a prefix.
-import { type Command, InvalidArgumentError } from "commander";
+import type { Command } from "commander";
 import { bytesText } from "../base/sizes.ts";
 import {
   changesKeys,
@@ -11,7 +11,7 @@ import {
 import type { RespClient } from "../client/resp-client.ts";
 import { valueFrom, valueOrThrow } from "../resp/values.ts";
 import { quoted } from "../terminal/reply-format.ts";
-import { readBytes } from "./arguments.ts";
+import { type NumberParser, numberParser, readBytes } from "./arguments.ts";
 import { type ConfirmFlags, addConfirmFlags, confirm, printResult } from "./confirm.ts";
 import { addConnectFlags, type ConnectFlags, withClient } from "./connect-flags.ts";
 import { ProgressLine } from "../terminal/progress-line.ts";
@@ -133,13 +133,5 @@ export function sendAllTo(client: () => RespClient): SendAll {
 }
 
 /** Parses the value of `--db`. */
-export function readDatabase(text: string): number {
-  if (!/^\d+$/.test(text)) throw new InvalidArgumentError("Expected a database number, such as 0.");
-  return Number(text);
-}
-
-function readSeconds(text: string): number {
-  if (!/^\d+(\.\d+)?$/.test(text))
-    throw new InvalidArgumentError("Expected a number of seconds, such as 3600.");
-  return Number(text);
-}
+export const readDatabase: NumberParser = numberParser("Expected a database number, such as 0.");
+const readSeconds = numberParser("Expected a number of seconds, such as 3600.", /^\d+(\.\d+)?$/);

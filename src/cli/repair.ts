@@ -25,7 +25,7 @@ export interface LostKeysJson extends Omit<LostKeys, "keys" | "values"> {
  * to standard output, or to standard error if `isJson` is set.
  */
 export async function repair(directory: string, isJson: boolean): Promise<LostKeysJson[]> {
-  const progress = new ProgressLine();
+  using progress = new ProgressLine();
   const all: LostKeysJson[] = [];
   const onLoss = (loss: LostKeys): void => {
     const values = loss.values.map((value) => value?.toString("base64") ?? null);
@@ -35,11 +35,7 @@ export async function repair(directory: string, isJson: boolean): Promise<LostKe
   };
   const onProgress = (done: number): void => progress.show("scanning for corruption", done);
   const host = { disk: new NodeDisk(), clock: nodeClock, scheduler: nodeScheduler };
-  try {
-    await repairDirectory({ ...host, cacheBytes: CACHE_BYTES, onProgress, onLoss }, directory);
-  } finally {
-    progress.end();
-  }
+  await repairDirectory({ ...host, cacheBytes: CACHE_BYTES, onProgress, onLoss }, directory);
   return all;
 }
 

@@ -21,7 +21,7 @@ import {
   integerFrom,
   orInfinity,
 } from "./input/checks.ts";
-import { entriesOf, type Fields, fieldWords } from "./input/fields.ts";
+import { eachField, type Fields, fieldWords } from "./input/fields.ts";
 import { checkOptions, type OptionChecks } from "./input/options.ts";
 
 /** An element or value. Numbers are stored as their decimal text. */
@@ -62,19 +62,17 @@ class CollectionHandle {
   }
 
   /** @internal */
-  protected async read<T extends ReplyOrError>(
-    name: string,
-    args: readonly Word[] = [],
-  ): Promise<T> {
-    return (await this.#reader.call([name, this.key, ...args], RetryPolicy.idempotent, false)) as T;
+  protected read<T extends ReplyOrError>(name: string, args: readonly Word[] = []): Promise<T> {
+    return this.#reader.call(
+      [name, this.key, ...args],
+      RetryPolicy.idempotent,
+      false,
+    ) as Promise<T>;
   }
 
   /** @internal */
-  protected async write<T extends ReplyOrError>(
-    name: string,
-    args: readonly Word[] = [],
-  ): Promise<T> {
-    return (await this.#link.call([name, this.key, ...args], RetryPolicy.ifNotRun, false)) as T;
+  protected write<T extends ReplyOrError>(name: string, args: readonly Word[] = []): Promise<T> {
+    return this.#link.call([name, this.key, ...args], RetryPolicy.ifNotRun, false) as Promise<T>;
   }
 
   /** @internal */
@@ -98,12 +96,10 @@ export class HashMap<T = HashFields> extends CollectionHandle {
   }
 
   /** Resolves with the value of a field as text, or with null if it does not exist (`HGET`). */
-  async get<Field extends keyof T & string>(
+  get<Field extends keyof T & string>(
     field: Field,
   ): Promise<StoredText<NonNullable<T[Field]>> | null> {
-    return (await this.read<string | null>("HGET", [field])) as StoredText<
-      NonNullable<T[Field]>
-    > | null;
+    return this.read("HGET", [field]);
   }
 
   /**
@@ -135,15 +131,20 @@ export class HashMap<T = HashFields> extends CollectionHandle {
    * `JSON.stringify` turns into `{}`. For a plain object, use {@link toObject}.
    */
   async all(): Promise<Map<keyof T & string, string>> {
-    return new Map(pairsOf(await this.read<string[]>("HGETALL")) as [keyof T & string, string][]);
+    return mapOf(await this.read<string[]>("HGETALL")) as Map<keyof T & string, string>;
   }
 
   /** Like {@link all}, but resolves with a plain object. It is empty if the key does not exist. */
   async toObject(): Promise<StoredFields<T>> {
-    const fields = await this.all();
-    if ([...fields.keys()].some((name) => typeof name !== "string"))
-      throw new DbError("BAD_CALL", "the name of a field is not valid UTF-8. Use all() instead");
-    return Object.fromEntries(fields) as StoredFields<T>;
+    const flat = await this.read<string[]>("HGETALL");
+    // Until the object has its prototype, a name such as `__proto__` is an ordinary one.
+    const fields = Object.create(null) as Record<string, string>;
+    for (let at = 0; at < flat.length; at += 2) {
+      if (typeof flat[at] !== "string")
+        throw new DbError("BAD_CALL", "the name of a field is not valid UTF-8. Use all() instead");
+      fields[flat[at]!] = flat[at + 1]!;
+    }
+    return Object.setPrototypeOf(fields, Object.prototype) as StoredFields<T>;
   }
 
   /** Resolves with the number of fields (`HLEN`). */
@@ -406,9 +407,8 @@ export class Stream extends CollectionHandle {
       return this.after((last as RawEntry[])[0]?.[0] ?? "0", options);
     }
     const { count = 1000 } = options;
-    const commandFor = (waitMs: number): Word[] => {
-      return ["XREAD", "COUNT", count, "BLOCK", waitMs, "STREAMS", this.key, id];
-    };
+    const read = ["XREAD", "COUNT", count, "BLOCK"];
+    const commandFor = (waitMs: number): Word[] => [...read, waitMs, "STREAMS", this.key, id];
     const request = { ...options, commandFor, retry: RetryPolicy.idempotent };
     const reply = (await this.link.block(request)) as [[string, RawEntry[]]] | null;
     return reply === null ? [] : reply[0][1].map(entryOf);
@@ -422,8 +422,11 @@ export class Stream extends CollectionHandle {
 
 /** Returns the arguments of `HSET` after the key, without the fields that are `undefined`. */
 export function fieldArguments(fields: object): Word[] {
-  const entries = entriesOf("hash.set", fields as Fields<Word | undefined>);
-  return entries.filter(([, value]) => value !== undefined).flat() as Word[];
+  const words: Word[] = [];
+  eachField("hash.set", fields as Fields<Word | undefined>, (name, value) => {
+    if (value !== undefined) words.push(name, value);
+  });
+  return words;
 }
 
 /** Returns the arguments of `XADD` after the key. */
@@ -433,7 +436,13 @@ export function appendArguments(fields: Fields<Word>, sizeMax: number | undefine
 }
 
 function entryOf([id, fields]: RawEntry): StreamEntry {
-  return { id, fields: new Map(pairsOf(fields)) };
+  return { id, fields: mapOf(fields) };
+}
+
+function mapOf(flat: readonly string[]): Map<string, string> {
+  const map = new Map<string, string>();
+  for (let at = 0; at < flat.length; at += 2) map.set(flat[at]!, flat[at + 1]!);
+  return map;
 }
 
 /** Groups a reply of alternating names and values. */
@@ -444,7 +453,10 @@ export function pairsOf<Item>(flat: readonly Item[]): [Item, Item][] {
 }
 
 function scoredOf(flat: readonly string[]): ScoredMember[] {
-  return pairsOf(flat).map(([item, score]) => ({ item, score: numberOf(score) }));
+  const members: ScoredMember[] = [];
+  for (let at = 0; at < flat.length; at += 2)
+    members.push({ item: flat[at]!, score: numberOf(flat[at + 1]!) });
+  return members;
 }
 
 /** Parses a floating-point number of a reply. */

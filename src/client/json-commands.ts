@@ -93,6 +93,7 @@ function ownOptionsOf(given: string | JsonSetOptions): JsonSetOptions {
 
 /** Returns the JSONPath in which each number is an array index. */
 export function pathOf(steps: readonly JsonPathSegment[]): string {
+  if (steps.length === 0) return "$";
   // A negative index before the start would select the first element. A slice selects nothing.
   const selectorOf = (step: JsonPathSegment): string =>
     typeof step === "number" && step < -1 ? `${step}:${step + 1}` : JSON.stringify(step);

@@ -170,40 +170,37 @@ export class JsonDocument<T = unknown> {
 
   /** Runs commands that may create the value. */
   #put(commandsFor: (path: string) => Command[]): Promise<ReplyOrError> {
-    return this.#inTurn(true, async (link) => {
-      const path = this.#hasNumbers ? await this.#resolvedPath(latestOf(link)) : this.path;
+    const put = (link: OrderedLink, path: string): Promise<ReplyOrError> => {
       const commands = commandsFor(path);
       if (commands.length === 1) return link.call(commands[0]!, RetryPolicy.ifNotRun, false);
-      return (await link.atomic(commands, { rollsBack: true }))![0]!;
-    });
+      return link.atomic(commands, { rollsBack: true }).then((replies) => replies![0]!);
+    };
+    if (!this.#hasNumbers) return put(this.#link, this.path);
+    return this.#inTurn(true, async (link) =>
+      put(link, await resolvePath(latestOf(link), this.key, this.#steps)),
+    );
   }
 
   /** A path with numbers can take several commands, which later calls must not overtake. */
-  #inTurn(
-    isWrite: boolean,
-    run: (link: OrderedLink) => Promise<ReplyOrError>,
-  ): Promise<ReplyOrError> {
+  #inTurn<R>(isWrite: boolean, run: (link: OrderedLink) => Promise<R>): Promise<R> {
     if (!this.#hasNumbers) return run(this.#link);
     return this.#link.inTurn({ keys: [textOfWord(this.key)], isWrite }, run);
   }
 
   /** Treats numbers as indexes first, so that an array element costs only one round trip. */
-  async #atValue(
+  #atValue(
     link: CommandSender,
     run: (path: string) => Promise<ReplyOrError>,
   ): Promise<ReplyOrError> {
-    const reply = await run(this.path);
-    if (!this.#hasNumbers || !isNoMatch(reply)) return reply;
-    const path = await this.#resolvedPath(link);
-    return path === this.path ? reply : run(path);
+    if (!this.#hasNumbers) return run(this.path);
+    return run(this.path).then(async (reply) => {
+      const path = isNoMatch(reply) ? await resolvePath(link, this.key, this.#steps) : this.path;
+      return path === this.path ? reply : run(path);
+    });
   }
 
   get #hasNumbers(): boolean {
     return this.#steps.some((step) => typeof step === "number");
-  }
-
-  #resolvedPath(link: CommandSender): Promise<string> {
-    return resolvePath(link, this.key, this.#steps);
   }
 }
 

@@ -109,14 +109,8 @@ export class LinkDatabase implements Database {
   async expire(key: KeyArgument, ttl: number | Duration): Promise<boolean> {
     const ttlMs = millisecondsOf(ttl);
     if (ttlMs === Infinity) {
-      const [exists] = await this.batch(
-        [
-          ["EXISTS", key],
-          ["PERSIST", key],
-        ],
-        { atomic: true },
-      );
-      return exists === 1;
+      const commands = ["EXISTS", "PERSIST"].map((name) => [name, key]);
+      return (await this.batch(commands, { atomic: true }))[0] === 1;
     }
     return (await this.#write(["PEXPIRE", key, ttlMs])) === 1;
   }

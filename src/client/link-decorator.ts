@@ -43,8 +43,12 @@ export abstract class LinkDecorator implements DatabaseLink {
 
   abstract close(): Promise<void>;
 
-  session(): Promise<LinkSession> {
-    return this.inner.session();
+  hasOneShard(): boolean {
+    return this.inner.hasOneShard();
+  }
+
+  session(mayShare?: boolean): Promise<LinkSession> {
+    return this.inner.session(mayShare);
   }
 
   listen(names: ChannelNames, onMessage: (message: Message) => void): Promise<LinkSubscription> {

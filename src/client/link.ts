@@ -59,6 +59,11 @@ export function isConnectionLost(error: unknown): boolean {
   return error instanceof DbError && (error.code === "UNCERTAIN" || error.code === "UNREACHABLE");
 }
 
+/** Whether a command has failed for a reason that may pass. It may have run. */
+export function isTemporary(error: unknown): boolean {
+  return isTransientError(error) || isConnectionLost(error);
+}
+
 /**
  * Returns a check of whether a token that is first sent now may have expired. It reads both clocks,
  * because the monotonic one stops while the host is suspended.
@@ -72,6 +77,8 @@ export function tokenExpiryCheck(clock: Clock): () => boolean {
 
 /** A dedicated connection, for commands that depend on connection state or that block. */
 export interface LinkSession {
+  /** True for a session of an embedded database. Its user is the owner, and MULTI cannot fail. */
+  readonly isLocal?: boolean;
   /** Sends commands as one pipeline. Resolves with all replies, with errors in place of replies. */
   callAll(commands: readonly Command[], asBytes: boolean): Promise<ReplyOrError[]>;
   /** Returns the connection for reuse. The caller must have reset any connection state. */
@@ -118,6 +125,8 @@ export interface DatabaseLink {
    * @throws DbError for an error reply, `UNCERTAIN`, `UNREACHABLE` or `CLOSED`.
    */
   call(command: Command, retry: RetryPolicy, asBytes: boolean): Promise<ReplyOrError>;
+  /** Whether all keys are known to be in one shard. */
+  hasOneShard(): boolean;
   /** Runs a read synchronously, and returns its settled result. Null if the read has to wait. */
   readNow?(command: Command, asBytes: boolean): Promise<ReplyOrError> | null;
   /**
@@ -130,7 +139,8 @@ export interface DatabaseLink {
     asBytes: boolean,
     retry?: RetryPolicy,
   ): Promise<ReplyOrError[]>;
-  session(): Promise<LinkSession>;
+  /** @param mayShare Whether a shared connection will do: for one attempt at a plain command. */
+  session(mayShare?: boolean): Promise<LinkSession>;
   /** Subscribes, and resolves once every message that is published afterward will be received. */
   listen(names: ChannelNames, onMessage: (message: Message) => void): Promise<LinkSubscription>;
   /**

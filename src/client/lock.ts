@@ -2,7 +2,7 @@
 // greater than those of all earlier holders.
 import { DbError } from "../base/errors.ts";
 import type { Timer } from "../platform/clock.ts";
-import { type Command, isConnectionLost, isTransientError, RetryPolicy } from "./link.ts";
+import { type Command, isTemporary, RetryPolicy } from "./link.ts";
 import { commit, randomToken } from "./transactions/commit.ts";
 import { valueOrThrow } from "../resp/values.ts";
 import type { OrderedLink } from "./order/ordered-link.ts";
@@ -10,7 +10,7 @@ import { HANDLER, limitArguments } from "./input/argument-limits.ts";
 import { aDurationMs, aNumber, aSignal, aString, checked } from "./input/checks.ts";
 import { checkOptions } from "./input/options.ts";
 
-/** The polling interval during an outage, and of waiters that do not block on the server. */
+/** The polling interval during an outage. */
 export const LOCK_POLL_MS = 50;
 
 /** Options of `Database.lock`. */
@@ -53,10 +53,8 @@ interface LockLease {
   readonly endMs: number;
 }
 
-/**
- * For each lock, a callback that marks it as lost. It keeps that operation out of the public API.
- */
-const markLostCallbacks = new WeakMap<Lock, () => void>();
+/** Marks a lock as lost. It keeps that operation out of the public API. */
+let markLost: (lock: Lock) => void;
 
 /** An acquired lock. Get one from `Database.lock`. */
 export class Lock implements AsyncDisposable {
@@ -66,18 +64,19 @@ export class Lock implements AsyncDisposable {
   readonly key: string;
   /** The fencing token. It is greater than that of every earlier holder of this lock. */
   readonly fence: number;
-  readonly #lost = new AbortController();
+  /** It is created on demand, because it costs more than the rest of the lock. */
+  #lost: AbortController | null = null;
   readonly #link: OrderedLink;
   readonly #owner: string;
   readonly #ttlMs: number;
-  #renewal: Timer | null = null;
-  /** Marks the lock as lost unless it is renewed. It is due before the server's lease expires. */
-  #expiryTimer: Timer;
+  /** Starts a renewal or, while one is in progress, marks the lock as lost when its lease ends. */
+  #timer: Timer;
   #endMs: number;
   #isHeld = true;
 
   static {
     limitArguments("lock", this.prototype, { release: HANDLER });
+    markLost = (lock) => lock.#lose();
   }
 
   constructor(
@@ -93,9 +92,7 @@ export class Lock implements AsyncDisposable {
     this.#owner = owner;
     this.#ttlMs = ttlMs;
     this.#endMs = lease.endMs;
-    this.#expiryTimer = this.#scheduleExpiry(lease.endMs);
-    this.#scheduleRenewal();
-    markLostCallbacks.set(this, () => this.#lose());
+    this.#timer = this.#scheduleRenewal();
   }
 
   /**
@@ -113,7 +110,7 @@ export class Lock implements AsyncDisposable {
    */
   get lost(): AbortSignal {
     this.#checkLease();
-    return this.#lost.signal;
+    return (this.#lost ??= new AbortController()).signal;
   }
 
   /** Releases the lock. It does nothing if the lock was already released or lost. */
@@ -121,7 +118,6 @@ export class Lock implements AsyncDisposable {
     if (!this.#isHeld) return;
     this.#stop();
     await this.#link.call(["KV.UNLOCK", this.key, this.#owner], RetryPolicy.idempotent, false);
-    wakeFirst(this.#link, this.key);
   }
 
   /** Releases the lock at the end of an `await using` scope. */
@@ -131,53 +127,45 @@ export class Lock implements AsyncDisposable {
 
   /** The timer alone is not enough, because it cannot run while the event loop is blocked. */
   #checkLease(): void {
-    if (this.#link.clock.monotonicMs() >= this.#endMs) this.#lose();
+    if (this.#leftMs === 0) this.#lose();
   }
 
-  #scheduleRenewal(): void {
-    this.#renewal = this.#link.scheduler.after(this.#ttlMs * RENEW_FRACTION, () => {
-      void this.#renew();
-    });
+  #scheduleRenewal(): Timer {
+    const [leftMs, renewMs] = [this.#leftMs, this.#ttlMs * RENEW_FRACTION];
+    if (leftMs <= renewMs) return this.#link.scheduler.after(leftMs, () => this.#lose());
+    return this.#link.scheduler.after(renewMs, () => void this.#renew());
   }
 
   async #renew(): Promise<void> {
     const endMs = this.#link.clock.monotonicMs() + this.#ttlMs;
     const renewal = ["KV.RENEW", this.key, this.#owner, this.#ttlMs];
+    this.#timer = this.#link.scheduler.after(this.#leftMs, () => this.#lose());
     try {
-      const isOurs = Boolean(
-        await this.#link.unordered.call(renewal, RetryPolicy.idempotent, false),
-      );
-      if (!this.#isHeld) return;
-      if (!isOurs) {
-        this.#lose();
-        return;
-      }
-      this.#expiryTimer.cancel();
-      this.#endMs = endMs;
-      this.#expiryTimer = this.#scheduleExpiry(endMs);
+      if (await this.#link.unordered.call(renewal, RetryPolicy.idempotent, false))
+        this.#endMs = endMs;
+      else this.#lose();
     } catch (error) {
-      // The next renewal may succeed. If none does in time, the expiry timer marks the lock as
-      // lost.
-      if (!isTransientError(error) && !isConnectionLost(error)) this.#lose(error);
+      // The next renewal may succeed.
+      if (!isTemporary(error)) this.#lose(error);
     }
-    if (this.#isHeld) this.#scheduleRenewal();
+    this.#timer.cancel();
+    if (this.#isHeld) this.#timer = this.#scheduleRenewal();
   }
 
-  #scheduleExpiry(endMs: number): Timer {
-    const leftMs = Math.max(0, endMs - this.#link.clock.monotonicMs());
-    return this.#link.scheduler.after(leftMs, () => this.#lose());
+  get #leftMs(): number {
+    return Math.max(0, this.#endMs - this.#link.clock.monotonicMs());
   }
 
   #lose(cause?: unknown): void {
     if (!this.#isHeld) return;
     this.#stop();
+    this.#lost ??= new AbortController();
     this.#lost.abort(new DbError("LOCK_LOST", "the lock could not be renewed in time", {}, cause));
   }
 
   #stop(): void {
     this.#isHeld = false;
-    this.#renewal?.cancel();
-    this.#expiryTimer.cancel();
+    this.#timer.cancel();
   }
 }
 
@@ -207,10 +195,12 @@ export async function acquireLock(
   const triedUntilMs = startedMs + Math.max(waitMs, OUTAGE_MS_MAX);
   let waiter: LockWaiter | null = null;
   try {
-    for (;;) {
+    for (let isFirst = true; ; isFirst = false) {
       signal?.throwIfAborted();
       const access = { keys: [key], isWrite: true };
-      const outcome = await link.inTurn(access, () => attempt(link, request, triedUntilMs));
+      const outcome = await link.inTurn(access, () =>
+        attempt(link, request, triedUntilMs, isFirst),
+      );
       if (typeof outcome === "object") return new Lock(link, name, outcome, request);
       if (outcome === "outage") continue;
       const leftMs = startedMs + waitMs - clock.monotonicMs();
@@ -218,7 +208,7 @@ export async function acquireLock(
         throw new DbError("LOCKED", "another holder has the lock. Retry later, or increase waitMs");
       waiter ??= new LockWaiter(link, key);
       if (waiter.isFirst) await waitAtNode(link, request, leftMs, signal);
-      else await waiter.wait(LOCK_POLL_MS, leftMs, signal);
+      else await waiter.wait(leftMs, signal);
     }
   } finally {
     waiter?.leave();
@@ -226,15 +216,16 @@ export async function acquireLock(
 }
 
 /**
- * Tries once, on a dedicated session. During an outage, it returns `outage` so that the caller
- * tries again, and throws once `untilMs` has passed.
+ * Tries once. During an outage, it returns `outage` so that the caller tries again, on a dedicated
+ * session, and throws once `untilMs` has passed.
  */
 async function attempt(
   link: OrderedLink,
   request: LockRequest,
   untilMs: number,
+  isFirst: boolean,
 ): Promise<LockLease | "held" | "outage"> {
-  const session = await link.session();
+  const session = await link.session(isFirst);
   try {
     const sentMs = link.clock.monotonicMs();
     const [reply] = await session.callAll([lockCommand(request)], false);
@@ -243,8 +234,8 @@ async function attempt(
     return fence === null ? "held" : { fence, endMs: sentMs + request.ttlMs };
   } catch (error) {
     session.destroy();
-    const isTransient = isTransientError(error) || isConnectionLost(error);
-    if (!isTransient || link.clock.monotonicMs() >= untilMs) throw withLockKeys(error, request);
+    if (!isTemporary(error) || link.clock.monotonicMs() >= untilMs)
+      throw withLockKeys(error, request);
     await link.pause(LOCK_POLL_MS);
     return "outage";
   }
@@ -282,8 +273,7 @@ async function waitAtNode(
     const retry = RetryPolicy.idempotent;
     await link.block({ commandFor, retry, waitMs, ...(signal && { signal }) });
   } catch (error) {
-    if (signal?.aborted !== true && !isTransientError(error) && !isConnectionLost(error))
-      throw error;
+    if (signal?.aborted !== true && !isTemporary(error)) throw error;
   }
   if (signal?.aborted !== true) return;
   // The lock may have been granted just now. If this release fails, its lease expires anyway.
@@ -301,10 +291,7 @@ export async function writeIfHeld(
   writes: readonly Command[],
 ): Promise<boolean> {
   const { key } = lock;
-  const reads = [
-    ["WATCH", key],
-    ["GET", key],
-  ];
+  const reads = ["WATCH", "GET"].map((name) => [name, key]);
   const session = await link.session();
   try {
     // Retry on a conflict, because the holder's own renewal also changes the watched key.
@@ -322,7 +309,7 @@ export async function writeIfHeld(
     throw error;
   }
   session.destroy();
-  markLostCallbacks.get(lock)!();
+  markLost(lock);
   return false;
 }
 
@@ -339,46 +326,31 @@ function keyOf(name: string): string {
 /** The FIFO queue of local waiters, by link and lock key. */
 const queues = new WeakMap<OrderedLink, Map<string, LockWaiter[]>>();
 
-/**
- * One call's entry in the local queue for a lock. Only the first waiter polls or blocks on the
- * server.
- */
+/** One call's entry in the local queue for a lock. Only the first waiter blocks on the server. */
 class LockWaiter {
   readonly #link: OrderedLink;
   readonly #key: string;
+  readonly #queue: LockWaiter[];
   /** Ends the current `wait`. */
   wake = (): void => {};
 
   constructor(link: OrderedLink, key: string) {
     this.#link = link;
     this.#key = key;
-    let ofLink = queues.get(link);
-    if (ofLink === undefined) queues.set(link, (ofLink = new Map()));
-    const queue = ofLink.get(key);
-    if (queue === undefined) ofLink.set(key, [this]);
-    else queue.push(this);
+    this.#queue = queues.getOrInsert(link, new Map()).getOrInsert(key, []);
+    this.#queue.push(this);
   }
 
   get isFirst(): boolean {
     return this.#queue[0] === this;
   }
 
-  get #queue(): LockWaiter[] {
-    return queues.get(this.#link)!.get(this.#key)!;
-  }
-
-  /**
-   * Resolves when it is time for another attempt: after `pollMs` for the first waiter, on becoming
-   * first for the others, and after `leftMs` at the latest.
-   */
-  async wait(pollMs: number, leftMs: number, signal: AbortSignal | undefined): Promise<void> {
+  /** Resolves when this waiter becomes the first, and after `leftMs` at the latest. */
+  async wait(leftMs: number, signal: AbortSignal | undefined): Promise<void> {
     if (signal?.aborted === true) return;
-    const waitMs = this.isFirst ? Math.min(pollMs, leftMs) : leftMs;
-    const woken = new Promise<void>((resolve) => {
-      this.wake = resolve;
-    });
-    const { wake } = this;
-    const end = this.#link.scheduler.after(waitMs, wake);
+    const { promise: woken, resolve } = Promise.withResolvers<void>();
+    const wake = (this.wake = (): void => resolve());
+    const end = this.#link.scheduler.after(leftMs, wake);
     signal?.addEventListener("abort", wake, { once: true });
     try {
       await this.#link.keepAlive(woken);
@@ -397,11 +369,4 @@ class LockWaiter {
     if (queue.length === 0) queues.get(this.#link)!.delete(this.#key);
     else queue[0]!.wake();
   }
-}
-
-/**
- * Wakes the first local waiter after a local release, so that it need not wait for its next poll.
- */
-function wakeFirst(link: OrderedLink, key: string): void {
-  queues.get(link)?.get(key)?.[0]?.wake();
 }

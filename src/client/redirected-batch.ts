@@ -31,7 +31,7 @@ export class RedirectedBatch {
 
   /** Records the replies to the pending commands. */
   recordReplies(replies: readonly ReplyOrError[]): void {
-    for (const [at, reply] of replies.entries()) this.replies[this.#positions[at]!] = reply;
+    for (let at = 0; at < replies.length; at++) this.replies[this.#positions[at]!] = replies[at]!;
     this.address = redirectionIn(replies.find(isMoved))?.address ?? null;
     const again = this.address === null ? [] : toResend(this.pending, replies);
     this.pending = again.map((at) => this.pending[at]!);

@@ -4,13 +4,14 @@ import { limits } from "../base/limits/limits.ts";
 import { DbError } from "../base/errors.ts";
 import { release } from "../base/release.ts";
 import { startConnecting, warn } from "../platform/system/library-socket.ts";
+import { nodeClock } from "../platform/system/node-clock.ts";
 import { nodeScheduler } from "../platform/system/node-scheduler.ts";
 import type { Timer } from "../platform/clock.ts";
+import { nameOf } from "./command-keys.ts";
 import type { ConnectOptions, ConnectionTarget } from "./connect-options.ts";
 import { type Command, withChannelName } from "./link.ts";
 import { type Message, ReceivedMessage } from "./message.ts";
 import { RespClient } from "./resp-client.ts";
-import { encodeCommand } from "../resp/command-encoder.ts";
 import { LIBRARY_CONNECTION_NAME, LIBRARY_NAME } from "../resp/library-name.ts";
 import { itemsOf, type ReplyValue, textOf } from "../resp/reply-reader.ts";
 import { type ChannelNames, errorFrom, type ReplyOrError, valueFrom } from "../resp/values.ts";
@@ -62,17 +63,23 @@ export class RemoteConnection {
   /** The number of `send` calls that are waiting for replies. */
   #inFlight = 0;
   #silenceMs = PROBE_INTERVAL_MS_MIN;
+  /** When the wait for the next reply began. */
+  #silentSinceMs = 0;
+  /** Consecutive calls share the timer, because creating one is slow. */
   #livenessTimer: Timer | null = null;
+  /** Whether a probe has started since the last reply. */
+  #isSuspected = false;
   #isQuitting = false;
 
-  private constructor(address: HostPort, client: RespClient, isAlive: () => Promise<boolean>) {
+  private constructor(address: HostPort, client: RespClient, probe: () => Promise<boolean>) {
     this.address = address;
     this.#client = client;
-    this.#isAlive = isAlive;
+    this.#isAlive = probe;
     this.ended = new Promise((resolve) => {
       client.onEnd = resolve;
       if (!client.open) resolve();
     });
+    void this.ended.then(() => this.#livenessTimer?.cancel());
   }
 
   /** Connects, authenticates and waits for a first reply. @throws `ConnectionError` */
@@ -81,15 +88,8 @@ export class RemoteConnection {
     target: ConnectionTarget,
     options: ConnectOptions,
   ): Promise<RemoteConnection> {
-    const isAlive = async (): Promise<boolean> => {
-      try {
-        (await openClient(address, target, options)).end(DISCONNECT_MS_MAX);
-        return true;
-      } catch (error) {
-        return error instanceof ConnectionError && error.rejection !== null;
-      }
-    };
-    return new RemoteConnection(address, await openClient(address, target, options), isAlive);
+    const client = await openClient(address, target, options);
+    return new RemoteConnection(address, client, () => isAlive(address, target, options));
   }
 
   /** Whether commands can be sent. */
@@ -103,25 +103,41 @@ export class RemoteConnection {
    *
    * @throws `ConnectionError`
    */
-  async send(commands: readonly Command[], asBytes: boolean): Promise<ReplyOrError[]> {
-    const encoded = commands.map(encode);
-    if (!this.isUsable) throw new ConnectionError(null, false);
-    if (encoded.length === 0) return [];
-    const bytes = encoded.length === 1 ? encoded[0]! : Buffer.concat(encoded);
-    this.#inFlight++;
-    if (this.#livenessTimer === null) this.#scheduleLivenessCheck();
-    try {
-      const replies = await this.#client.sendEncoded(bytes, encoded.length);
-      return replies.map((reply) => valueFrom(reply, asBytes));
-    } catch (error) {
-      throw new ConnectionError(error, true);
-    } finally {
-      this.#inFlight--;
-      this.#silenceMs = PROBE_INTERVAL_MS_MIN;
-      this.#livenessTimer?.cancel();
-      this.#livenessTimer = null;
-      if (this.#inFlight > 0) this.#scheduleLivenessCheck();
-    }
+  send(commands: readonly Command[], asBytes: boolean): Promise<ReplyOrError[]> {
+    return new Promise((resolve, reject) => {
+      for (const command of commands) for (const word of command) encodeWord(word);
+      this.request(commands, asBytes, resolve, reject);
+    });
+  }
+
+  /** Like `send`, for commands whose arguments have been checked. */
+  request(
+    commands: readonly Command[],
+    asBytes: boolean,
+    resolve: (replies: ReplyOrError[]) => void,
+    reject: (error: ConnectionError) => void,
+  ): void {
+    if (!this.isUsable) return reject(new ConnectionError(null, false));
+    if (commands.length === 0) return resolve([]);
+    this.#client.request(commands.map(withUppercaseName), {
+      count: commands.length,
+      asBytes,
+      resolve: (replies) => {
+        this.#noteReply();
+        resolve(replies);
+      },
+      reject: (error) => reject(new ConnectionError(error, true)),
+    });
+    if (this.#inFlight++ === 0) this.#silentSinceMs = nodeClock.monotonicMs();
+    if (this.#livenessTimer === null) this.#scheduleLivenessCheck(this.#silenceMs);
+  }
+
+  #noteReply(): void {
+    if (--this.#inFlight > 0) this.#silentSinceMs = nodeClock.monotonicMs();
+    if (!this.#isSuspected) return;
+    this.#isSuspected = false;
+    this.#livenessTimer?.cancel();
+    this.#scheduleLivenessCheck((this.#silenceMs = PROBE_INTERVAL_MS_MIN));
   }
 
   /** Dedicates the connection to Pub/Sub, and passes each message to `onMessage`. */
@@ -148,13 +164,11 @@ export class RemoteConnection {
 
   /** Unsubscribes, and resolves with whether the node has confirmed it. */
   async unsubscribe({ channels, patterns }: ChannelNames): Promise<boolean> {
-    const requested = await Promise.allSettled([
+    const replies = await Promise.all([
       ...channels.map((name) => this.#client.call("UNSUBSCRIBE", name)),
       ...patterns.map((name) => this.#client.call("PUNSUBSCRIBE", name)),
-    ]);
-    return requested.every(
-      (result) => result.status === "fulfilled" && result.value.kind !== "error",
-    );
+    ]).catch(() => null);
+    return replies?.every(({ kind }) => kind !== "error") === true;
   }
 
   /**
@@ -171,22 +185,26 @@ export class RemoteConnection {
   }
 
   /** A reply may legitimately be slow, so liveness is checked over a second connection. */
-  #scheduleLivenessCheck(): void {
-    this.#livenessTimer = nodeScheduler.after(this.#silenceMs, () => void this.#checkLiveness());
+  #scheduleLivenessCheck(delayMs: number): void {
+    this.#livenessTimer = nodeScheduler.after(delayMs, () => void this.#checkLiveness());
   }
 
   async #checkLiveness(): Promise<void> {
+    const leftMs = this.#silentSinceMs + PROBE_INTERVAL_MS_MIN - nodeClock.monotonicMs();
+    if (this.#inFlight === 0) return void (this.#livenessTimer = null);
+    if (leftMs > 0) return this.#scheduleLivenessCheck(Math.ceil(leftMs));
+    this.#isSuspected = true;
     const timer = this.#livenessTimer;
-    const isAlive = await this.#isAlive();
-    // A reply arrived during the probe.
-    if (timer !== this.#livenessTimer) return;
-    if (!isAlive) {
+    const hasReplied = await this.#isAlive();
+    // A reply arrived during the probe, or the connection ended.
+    if (timer !== this.#livenessTimer || !this.#client.open) return;
+    if (!hasReplied) {
       this.isUnresponsive = true;
       this.close();
       return;
     }
     this.#silenceMs = Math.min(this.#silenceMs * 2, PROBE_INTERVAL_MS_MAX);
-    this.#scheduleLivenessCheck();
+    this.#scheduleLivenessCheck(this.#silenceMs);
   }
 
   /** Closes the connection after the pending replies, or after a timeout. */
@@ -205,7 +223,18 @@ export class RemoteConnection {
   }
 }
 
-async function openClient(
+/** Probes a node over a new connection. A node that rejects it is alive. */
+export async function isAlive(...args: Parameters<typeof openClient>): Promise<boolean> {
+  try {
+    (await openClient(...args)).end(DISCONNECT_MS_MAX);
+    return true;
+  } catch (error) {
+    return error instanceof ConnectionError && error.rejection !== null;
+  }
+}
+
+/** Connects and authenticates. @throws `ConnectionError` */
+export async function openClient(
   { host, port }: HostPort,
   target: ConnectionTarget,
   { connectTimeoutMs = limits.connectMsMax, tls, read }: ConnectOptions,
@@ -214,7 +243,10 @@ async function openClient(
   let limit: Timer | undefined;
   let failure: unknown = null;
   try {
-    const { socket, settled } = startConnecting(host, port, target.isEncrypted ? { ...tls } : null);
+    const options = target.isEncrypted ? { ...tls } : null;
+    const { socket, settled } = startConnecting(host, port, options, (bytes) =>
+      client!.receive(bytes),
+    );
     socket.on("error", (error) => {
       failure ??= error;
     });
@@ -281,9 +313,7 @@ function messageFrom(push: ReplyValue): Message {
   return new ReceivedMessage(textOf(items.at(-2)), pattern, payload);
 }
 
-/** Encodes a command, with its name in uppercase. */
-function encode(command: Command): Buffer {
-  const args = command.map(encodeWord);
-  args[0] = String(args[0]).toUpperCase();
-  return encodeCommand(args);
+function withUppercaseName(command: Command): Command {
+  const name = command[0];
+  return typeof name === "string" && !/[a-z]/.test(name) ? command : command.with(0, nameOf(name));
 }

@@ -106,6 +106,8 @@ export class RemoteLink implements DatabaseLink {
   /** The target of the last MOVED redirection, or null. */
   #movedTo: HostPort | null = null;
   #shared: Promise<RemoteConnection> | null = null;
+  /** The value of `#shared`, once no call still awaits it and could thus be overtaken. */
+  #ready: RemoteConnection | null = null;
   /** Connections for redirected batches and for search cursors, by address. */
   readonly #redirected = new Map<string, Promise<RemoteConnection>>();
   /** Routes commands by hash slot once the cluster is sharded. */
@@ -157,23 +159,39 @@ export class RemoteLink implements DatabaseLink {
     return null;
   }
 
-  async call(command: Command, retry: RetryPolicy, asBytes: boolean): Promise<ReplyOrError> {
-    sealed(command);
+  call(command: Command, retry: RetryPolicy, asBytes: boolean): Promise<ReplyOrError> {
+    try {
+      sealed(command);
+    } catch (error) {
+      return Promise.reject(error);
+    }
     if (isSlow(command))
       return this.#queryLimit.run(() => this.#retry(retry, () => this.#query(command, asBytes)));
-    const [reply] = await this.#retry(retry, async () => {
-      const main = await this.#connection();
-      const isNear = this.#options.read === "near";
-      const wire = isNear ? main : (this.#router.connectionFor(command, main) ?? main);
-      const replies = await wire.send([command], asBytes);
-      if (wire === main) this.#leaveIfFull([command], replies, wire);
-      if (replies[0] instanceof DbError) {
-        if (wire !== main && isTransientError(replies[0])) this.#router.avoid(wire, replies[0]);
-        throw replies[0];
-      }
-      return replies;
+    return this.#retry(retry, () =>
+      this.#ready?.isUsable
+        ? this.#send(this.#ready, command, asBytes)
+        : this.#connection().then((main) => this.#send(main, command, asBytes)),
+    );
+  }
+
+  #send(main: RemoteConnection, command: Command, asBytes: boolean): Promise<ReplyOrError> {
+    const isNear = this.#options.read === "near";
+    const wire = isNear ? main : (this.#router.connectionFor(command, main) ?? main);
+    const check = async (error: DbError): Promise<never> => {
+      if (wire === main) this.#leaveIfFull([command], [error], wire);
+      else if (isTransientError(error)) this.#router.avoid(wire, error);
+      throw error;
+    };
+    return new Promise((resolve, reject) => {
+      const onReply = ([reply]: ReplyOrError[]): void =>
+        resolve(reply instanceof DbError ? check(reply) : reply!);
+      wire.request([command], asBytes, onReply, reject);
     });
-    return reply!;
+  }
+
+  hasOneShard(): boolean {
+    if (this.#ready?.isUsable) this.#router.refreshIfDue(this.#ready);
+    return this.#router.hasOneShard;
   }
 
   /** Runs a slow command on a connection that no other kind of call uses. */
@@ -211,7 +229,8 @@ export class RemoteLink implements DatabaseLink {
       const { pending, address } = batch;
       // If the redirection target fails, the next attempt uses the shared connection again.
       batch.address = null;
-      const wire = await (address === null ? this.#connection() : this.#connectionTo(address));
+      let wire = address === null && this.#ready?.isUsable ? this.#ready : null;
+      wire ??= await (address === null ? this.#connection() : this.#connectionTo(address));
       const replies = await wire.send(pending, asBytes);
       this.#leaveIfFull(pending, replies, wire);
       const moved = replies.find(isMoved);
@@ -230,9 +249,16 @@ export class RemoteLink implements DatabaseLink {
     } while (batch.pending.length > 0);
   }
 
-  async session(): Promise<LinkSession> {
+  async session(mayShare = false): Promise<LinkSession> {
+    // With several shards, the command could wait behind one for an unavailable shard.
+    const shared =
+      mayShare && !this.#isClosed && !this.#router.isSharded && this.#ready?.isUsable
+        ? this.#ready
+        : null;
     const own =
-      this.#idle.acquire() ?? (await this.#retry(RetryPolicy.idempotent, () => this.#open()));
+      shared ??
+      this.#idle.acquire() ??
+      (await this.#retry(RetryPolicy.idempotent, () => this.#open()));
     let isRedirected = false;
     return {
       callAll: async (commands, asBytes) => {
@@ -250,8 +276,8 @@ export class RemoteLink implements DatabaseLink {
           throw this.#errorForCaller(error, false);
         }
       },
-      release: () => (isRedirected ? this.#end(own) : this.#idle.release(own)),
-      destroy: () => this.#end(own),
+      release: () => shared ?? (isRedirected ? this.#end(own) : this.#idle.release(own)),
+      destroy: () => shared ?? this.#end(own),
       leaveNode: () => this.#leaveNode(own),
     };
   }
@@ -312,9 +338,10 @@ export class RemoteLink implements DatabaseLink {
     }
     const opening = this.#openForReads();
     this.#shared = opening;
-    opening.catch(() => {
-      if (this.#shared === opening) this.#shared = null;
-    });
+    opening.then(
+      (wire) => nodeScheduler.soon(() => this.#shared === opening && (this.#ready = wire)),
+      () => this.#shared === opening && (this.#shared = null),
+    );
     return opening;
   }
 
@@ -405,7 +432,7 @@ export class RemoteLink implements DatabaseLink {
     else if (this.#shared !== null) this.#addressIndex++;
     this.#idle.clear();
     void this.#closeGracefully(this.#shared);
-    this.#shared = null;
+    this.#shared = this.#ready = null;
   }
 
   /**
@@ -451,10 +478,7 @@ export class RemoteLink implements DatabaseLink {
     const hasToken = retry === RetryPolicy.token || retry === RetryPolicy.sentToken;
     const mayHaveExpired = hasToken ? tokenExpiryCheck(this.clock) : null;
     const limitMs = hasToken ? Math.min(retryMs, limits.tokenRetryMsMax) : retryMs;
-    let isTimedOut = false;
-    const end = nodeScheduler.after(limitMs, () => {
-      isTimedOut = true;
-    });
+    const endMs = this.clock.monotonicMs() + Math.max(1, limitMs);
     let mayHaveRun = retry === RetryPolicy.sentToken;
     holdProcess();
     try {
@@ -467,7 +491,7 @@ export class RemoteLink implements DatabaseLink {
         } catch (error) {
           this.#switchNodeIfNeeded(error);
           mayHaveRun ||= hasToken && isOutcomeUnknown(error);
-          if (isTimedOut || !mayRetry(error, retry))
+          if (this.clock.monotonicMs() >= endMs || !mayRetry(error, retry))
             throw this.#errorForCaller(error, mayHaveRun, retry);
         }
         // Add jitter, so that clients that lost the same node do not all retry at once.
@@ -475,7 +499,6 @@ export class RemoteLink implements DatabaseLink {
       }
     } finally {
       releaseProcess();
-      end.cancel();
     }
   }
 
@@ -507,11 +530,9 @@ export class RemoteLink implements DatabaseLink {
     if (!(error instanceof ConnectionError)) return error;
     if (error.rejection !== null) return error.rejection;
     if (!error.wasSent || retry === RetryPolicy.idempotent) {
-      const reasons = [...this.#events.failures].map(
-        ([address, reason]) => `${address} (${reason})`,
-      );
-      const text = ["no node can be reached", ...reasons.slice(0, 1)].join(": ");
-      return new DbError("UNREACHABLE", [text, ...reasons.slice(1)].join(", "), {}, error.cause);
+      const reasons = [...this.#events.failures].map(([address, why]) => `${address} (${why})`);
+      const text = `no node can be reached${reasons.length > 0 ? ": " : ""}${reasons.join(", ")}`;
+      return new DbError("UNREACHABLE", text, {}, error.cause);
     }
     const text =
       "UNCERTAIN the connection broke before the reply arrived, so the command may or may " +

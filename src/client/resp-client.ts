@@ -9,9 +9,10 @@ import {
 } from "../platform/system/client-socket.ts";
 import { nodeScheduler } from "../platform/system/node-scheduler.ts";
 import { speaksTls } from "../platform/system/tls-probe.ts";
-import { encodeCommand } from "../resp/command-encoder.ts";
 import { ReplyReader, type ReplyValue } from "../resp/reply-reader.ts";
 import { errorCodeOf } from "../resp/error-replies.ts";
+import { type ReplyOrError, valueFrom, type Word } from "../resp/values.ts";
+import { CommandBuffer } from "./command-buffer.ts";
 
 /** A server's address, with the credentials and TLS options for it. */
 export interface ClientAddress {
@@ -25,10 +26,16 @@ export interface ClientAddress {
   readonly tls: ClientTls | null;
 }
 
-interface PendingReply {
-  readonly resolve: (reply: ReplyValue) => void;
-  readonly reject: (error: Error) => void;
+/** Commands that wait for their replies. */
+interface Waiter<Reply> {
+  readonly count: number;
+  /** The argument of `valueFrom`, or null for replies that are not converted. */
+  readonly asBytes: boolean | null;
+  resolve(replies: Reply[]): void;
+  reject(error: Error): void;
 }
+
+const isPushKind = (reply: ReplyValue): boolean => reply.kind === "push";
 
 /** The default timeout. The tools' commands are normally answered immediately or not at all. */
 const REPLY_MS_MAX = 10_000;
@@ -41,22 +48,26 @@ export class RespClient {
    * Decides which replies go to `onPush`. A RESP2 subscriber replaces it, because RESP2 delivers
    * Pub/Sub messages as ordinary arrays.
    */
-  isPush: (reply: ReplyValue) => boolean = (reply) => reply.kind === "push";
+  isPush: (reply: ReplyValue) => boolean = isPushKind;
   /** Called once when the connection has closed or failed. */
   onEnd: () => void = () => {};
   /** See {@link connect}. */
   replyMsMax: number;
   readonly #socket: ClientSocket;
   readonly #reader: ReplyReader;
-  readonly #waiters = new Fifo<PendingReply>();
+  readonly #output: CommandBuffer;
+  readonly #waiters = new Fifo<Waiter<unknown>>();
+  /** The replies that the first waiter has so far. */
+  readonly #replies: unknown[] = [];
   #failure: Error | null = null;
 
   private constructor(socket: ClientSocket, reader: ReplyReader, replyMsMax: number) {
     this.#socket = socket;
     this.#reader = reader;
+    this.#output = new CommandBuffer(socket);
     this.replyMsMax = replyMsMax;
     socket.setNoDelay(true);
-    socket.on("data", (bytes: Buffer) => this.#onData(bytes));
+    socket.on("data", (bytes: Buffer) => this.receive(bytes));
     socket.on("timeout", () => {
       if (this.#waiters.length === 0) return;
       this.#fail(new DbError("DISCONNECTED", `no answer within ${this.replyMsMax / 1000} s`));
@@ -140,12 +151,11 @@ export class RespClient {
   /** Like `call`, but takes an array, so the number of arguments is not limited. */
   send(args: readonly (string | Uint8Array)[]): Promise<ReplyValue> {
     return new Promise((resolve, reject) => {
-      if (this.#failure !== null) {
-        reject(this.#failure);
-        return;
-      }
-      this.#waiters.push({ resolve, reject });
-      this.#socket.write(encodeCommand(args));
+      if (this.#failure !== null) throw this.#failure;
+      this.#output.add(args);
+      const first = (replies: ReplyValue[]): void => resolve(replies[0]!);
+      this.#waiters.push({ count: 1, asBytes: null, resolve: first, reject });
+      this.#output.flush();
       // Restart the idle timeout.
       this.#socket.setTimeout(this.replyMsMax);
     });
@@ -156,22 +166,22 @@ export class RespClient {
    */
   sendEncoded(bytes: Uint8Array, count: number): Promise<ReplyValue[]> {
     return new Promise((resolve, reject) => {
-      if (this.#failure !== null) {
-        reject(this.#failure);
-        return;
-      }
-      const replies: ReplyValue[] = [];
-      const collect = (reply: ReplyValue): void => {
-        if (replies.push(reply) === count) resolve(replies);
-      };
-      const waiter = { resolve: collect, reject };
-      for (let left = count; left > 0; left--) this.#waiters.push(waiter);
+      if (this.#failure !== null) throw this.#failure;
+      this.#waiters.push({ count, asBytes: null, resolve, reject } as Waiter<ReplyValue>);
+      this.#output.flush();
       this.#socket.write(bytes);
       this.#socket.setTimeout(this.replyMsMax);
     });
   }
 
+  /** Buffers commands for an open RESP2 connection, without a timeout. */
+  request(commands: readonly (readonly Word[])[], waiter: Waiter<ReplyOrError>): void {
+    for (const args of commands) this.#output.add(args);
+    this.#waiters.push(waiter);
+  }
+
   close(): void {
+    this.#output.flush();
     this.#fail(new DbError("DISCONNECTED", "the connection was closed"));
     this.#socket.destroy();
   }
@@ -185,20 +195,38 @@ export class RespClient {
     if (socket.destroyed) return;
     const timer = nodeScheduler.after(graceMs, () => socket.destroy());
     socket.once("close", () => timer.cancel());
+    this.#output.flush();
     socket.end();
   }
 
-  #onData(bytes: Buffer): void {
+  /** Handles input, and takes ownership of its bytes. */
+  receive(bytes: Buffer): void {
     this.#reader.push(bytes);
     try {
-      for (let reply = this.#reader.next(); reply !== null; reply = this.#reader.next()) {
-        if (this.isPush(reply)) this.onPush(reply);
-        else this.#waiters.shift()?.resolve(reply);
+      for (;;) {
+        const asBytes = this.#waiters.first?.asBytes ?? null;
+        if (asBytes !== null && this.isPush === isPushKind) {
+          const value = this.#reader.nextValue(asBytes);
+          if (value === undefined) return;
+          this.#deliver(value);
+        } else {
+          const reply = this.#reader.next();
+          if (reply === null) return;
+          if (this.isPush(reply)) this.onPush(reply);
+          else this.#deliver(asBytes === null ? reply : valueFrom(reply, asBytes));
+        }
       }
     } catch (error) {
       this.#socket.destroy();
       this.#fail(error instanceof Error ? error : new Error(String(error)));
     }
+  }
+
+  #deliver(reply: unknown): void {
+    const waiter = this.#waiters.first;
+    if (waiter?.count === 1) this.#waiters.shift()!.resolve([reply]);
+    else if (waiter !== undefined && this.#replies.push(reply) === waiter.count)
+      this.#waiters.shift()!.resolve(this.#replies.splice(0));
   }
 
   #fail(error: Error): void {

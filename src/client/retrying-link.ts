@@ -9,8 +9,7 @@ import { kindOf } from "./command-keys.ts";
 import {
   type Command,
   type DatabaseLink,
-  isConnectionLost,
-  isTransientError,
+  isTemporary,
   RetryPolicy,
   type WriteRetries,
 } from "./link.ts";
@@ -112,7 +111,7 @@ export class RetryingLink extends LinkDecorator {
         replies.push(...(unsent ? part.map(() => unsent) : await this.#runPart(part, asBytes)));
       } catch (error) {
         if (!(error instanceof DbError)) throw error;
-        if (isConnectionLost(error) || isTransientError(error) || error.code === "CLOSED") {
+        if (isTemporary(error) || error.code === "CLOSED") {
           if (replies.length === 0) throw error;
           unsent = errorFrom("TRYAGAIN the batch stopped before this command was sent", error);
         }

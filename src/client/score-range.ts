@@ -3,7 +3,7 @@ import { DbError } from "../base/errors.ts";
 import type { Word } from "../resp/values.ts";
 import type { ScoredMember } from "./collections.ts";
 import { aBoolean, aCount, aNumber, anything, checked, orInfinity } from "./input/checks.ts";
-import { entriesOf, type Fields } from "./input/fields.ts";
+import { eachField, type Fields } from "./input/fields.ts";
 import { checkOptions, type OptionChecks } from "./input/options.ts";
 
 /** Members with their scores: an object, a `Map`, or what `top` and `range` return. */
@@ -71,22 +71,20 @@ const ONE_MEMBER = /^(item,score|member,score|score,value)$/;
 
 /** Returns the arguments of `ZADD` after the key. */
 export function scoreArguments(scores: Scores): Word[] {
-  if (
-    ONE_MEMBER.test(
-      Object.keys(scores ?? {})
-        .slice(0, 3)
-        .toSorted()
-        .join(),
-    )
-  ) {
+  const words: Word[] = [];
+  if (Array.isArray(scores)) {
+    for (const member of scores as readonly ScoredMember[]) {
+      checkOptions("a member of sortedSet.add", member, { item: anything, score: anything });
+      words.push(scoreText(member.score), member.item);
+    }
+    return words;
+  }
+  const names = Object.keys(scores ?? {});
+  if (names.length === 2 && ONE_MEMBER.test(names.toSorted().join())) {
     const text = "sortedSet.add takes { name: score } or [{ item, score }], not one such member";
     throw new DbError("BAD_CALL", text);
   }
-  const entries = Array.isArray(scores)
-    ? Array.from(scores as readonly ScoredMember[], (member) => {
-        checkOptions("a member of sortedSet.add", member, { item: anything, score: anything });
-        return [member.item, member.score] as const;
-      })
-    : entriesOf("sortedSet.add", scores as Fields<number>);
-  return entries.flatMap(([item, score]) => [scoreText(score), item]);
+  const add = (item: Word, score: number): number => words.push(scoreText(score), item);
+  eachField("sortedSet.add", scores as Fields<number>, add);
+  return words;
 }

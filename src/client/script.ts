@@ -77,8 +77,11 @@ export function scriptOf<Keys extends string, Args extends string, Result>(
   // A JavaScript caller may omit the input. The default makes the error name the missing field.
   const scriptArgsOf = (input: NamedScriptValues = {}): Command => {
     checkOptions("the input of the script", input, inputChecks);
-    const keyArgs = keys.flatMap((name) => valuesOf(input, name));
-    return [keyArgs.length, ...keyArgs, ...args.flatMap((name) => valuesOf(input, name))];
+    const words: Word[] = [0];
+    for (const name of keys) addValues(words, input, name);
+    words[0] = words.length - 1;
+    for (const name of args) addValues(words, input, name);
+    return words;
   };
   const retry = readOnly ? RetryPolicy.idempotent : RetryPolicy.ifNotRun;
   const send = async (command: Command, policy: RetryPolicy): Promise<Result> =>
@@ -114,14 +117,14 @@ export function scriptOf<Keys extends string, Args extends string, Result>(
   );
 }
 
-function valuesOf(input: NamedScriptValues, name: string): readonly Word[] {
+function addValues(words: Word[], input: NamedScriptValues, name: string): void {
   const value = input[name];
   if (value === undefined)
     throw new DbError(
       "BAD_CALL",
       `the script was called without ${name}, one of its named keys or arguments`,
     );
-  return isList(value) ? [...value] : [value];
+  for (const word of isList(value) ? value : [value]) words.push(word);
 }
 
 function isList(value: Word | readonly Word[]): value is readonly Word[] {

@@ -39,6 +39,8 @@ interface NodeRoute {
 }
 
 export class SlotRouter {
+  /** False while the topology is unknown. */
+  hasOneShard = false;
   /** The leader's address for each slot. Null while one node leads all slots. */
   #leaders: HostPort[] | null = null;
   readonly #routes = new Map<string, NodeRoute>();
@@ -69,15 +71,18 @@ export class SlotRouter {
 
   /** Returns the connection to the leader of a command's key, or null to use the default node. */
   connectionFor(command: Command, main: RemoteConnection): RemoteConnection | null {
-    const nowMs = this.#clock.monotonicMs();
-    if (!this.#isForbidden && nowMs >= this.#refreshAtMs) {
-      this.#refreshAtMs = nowMs + REFRESH_MS;
-      void this.#refresh(main);
-    }
+    this.refreshIfDue(main);
     const key = this.#leaders === null ? undefined : keysIn(command)[0];
     if (key === undefined) return null;
     const address = this.#leaders![slotOfArg(key)];
-    return address === undefined ? null : this.#connectionTo(address, nowMs);
+    return address === undefined ? null : this.#connectionTo(address);
+  }
+
+  refreshIfDue(main: RemoteConnection): void {
+    const nowMs = this.#clock.monotonicMs();
+    if (this.#isForbidden || nowMs < this.#refreshAtMs) return;
+    this.#refreshAtMs = nowMs + REFRESH_MS;
+    void this.#refresh(main);
   }
 
   /** Records the new leader of a slot after a MOVED error, and schedules a refresh. */
@@ -102,16 +107,19 @@ export class SlotRouter {
 
   /** Closes all connections after their pending replies have arrived. */
   async quit(): Promise<void> {
-    const connections = [...this.#routes.values()].flatMap(({ connection }) => connection ?? []);
-    await Promise.all(connections.map((connection) => connection.quit()));
+    await Promise.all(this.#connections.map((connection) => connection.quit()));
   }
 
-  #connectionTo(address: HostPort, nowMs: number): RemoteConnection | null {
+  get #connections(): RemoteConnection[] {
+    return [...this.#routes.values()].flatMap(({ connection }) => connection ?? []);
+  }
+
+  #connectionTo(address: HostPort): RemoteConnection | null {
     const name = `${address.host}:${address.port}`;
     const route = this.#routes.get(name) ?? { connection: null, notBeforeMs: 0 };
     this.#routes.set(name, route);
     if (route.connection?.isUsable === true) return route.connection;
-    if (nowMs >= route.notBeforeMs) {
+    if (this.#clock.monotonicMs() >= route.notBeforeMs) {
       route.notBeforeMs = Infinity;
       void this.#connect(route, address);
     }
@@ -141,7 +149,8 @@ export class SlotRouter {
       const [info] = await main.send([["CLUSTER", "INFO"]], false);
       this.#isForbidden = info instanceof DbError && info.code === "NOPERM";
       if (typeof info !== "string") return;
-      if (Number(infoFieldsIn(info).get("cluster_size")) <= 1) this.#reset();
+      this.hasOneShard = Number(infoFieldsIn(info).get("cluster_size")) <= 1;
+      if (this.hasOneShard) this.#reset();
       else this.#leaders = await this.#readLeaders();
     } catch {
       // The connection broke. The commands that use it report that themselves.
@@ -150,9 +159,7 @@ export class SlotRouter {
   }
 
   async #readLeaders(): Promise<HostPort[] | null> {
-    const known = [...this.#routes.values()].find(
-      ({ connection }) => connection?.isUsable === true,
-    )?.connection;
+    const known = this.#connections.find(({ isUsable }) => isUsable);
     const connection = known ?? (await this.#open(null));
     const [reply] = await connection.send([["CLUSTER", "SLOTS"]], false);
     if (known === undefined) this.#close(connection);
@@ -161,8 +168,7 @@ export class SlotRouter {
 
   #reset(): void {
     this.#leaders = null;
-    for (const { connection } of this.#routes.values())
-      if (connection !== null) this.#close(connection);
+    for (const connection of this.#connections) this.#close(connection);
     this.#routes.clear();
   }
 }
@@ -180,6 +186,5 @@ function leadersIn(reply: ReplyOrError): HostPort[] | null {
 }
 
 function slotOfArg(word: Word): number {
-  const bytes = isBytes(word) ? word : Buffer.from(String(word));
-  return slotOfKey(bytes);
+  return slotOfKey(isBytes(word) ? word : Buffer.from(String(word)));
 }

@@ -39,10 +39,7 @@ export class SubscriberConnections {
     const keys = keysOf(names);
     const subscriber = this.#subscriberFor(keys);
     for (const key of keys) subscriber.handlers.set(key, onMessage);
-    let notifyEnded = (): void => {};
-    const ended = new Promise<void>((resolve) => {
-      notifyEnded = resolve;
-    });
+    const { promise: ended, resolve: notifyEnded } = Promise.withResolvers<void>();
     subscriber.endCallbacks.add(notifyEnded);
     const connection = await subscriber.connection;
     const close = (): void => {

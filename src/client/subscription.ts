@@ -1,6 +1,7 @@
 // `db.subscribe`: Pub/Sub messages as an async iterator. It resubscribes on another node if its
 // connection is lost.
 import { DbError } from "../base/errors.ts";
+import { Fifo } from "../base/fifo.ts";
 import type { ChannelNames } from "../resp/values.ts";
 import type { DatabaseLink, LinkSubscription } from "./link.ts";
 import type { Message } from "./message.ts";
@@ -45,9 +46,7 @@ export class Subscription implements AsyncIterableIterator<Message, undefined>, 
   readonly #options: SubscribeOptions;
   readonly #queue: MessageQueue;
   readonly #open: Set<Subscription>;
-  /** These two functions settle `ready`. Only the first call has an effect. */
-  #resolveReady: () => void = () => {};
-  #rejectReady: (error: unknown) => void = () => {};
+  readonly #ready = Promise.withResolvers<void>();
   #connection: LinkSubscription | null = null;
   /** Wakes the calls of `next` that are waiting for a message or the end. */
   #waiting: (() => void)[] = [];
@@ -76,10 +75,7 @@ export class Subscription implements AsyncIterableIterator<Message, undefined>, 
     this.#queue = new MessageQueue(options.maxBufferBytes ?? BUFFER_BYTES_MAX);
     this.#open = open;
     open.add(this);
-    this.ready = new Promise((resolve, reject) => {
-      this.#resolveReady = resolve;
-      this.#rejectReady = reject;
-    });
+    this.ready = this.#ready.promise;
     // Avoids an unhandled rejection if `ready` is never awaited. The loop throws the error too.
     this.ready.catch(() => null);
     options.signal?.addEventListener("abort", this.#abort);
@@ -130,7 +126,7 @@ export class Subscription implements AsyncIterableIterator<Message, undefined>, 
         const connection = await this.#link.listen(names, (message) => this.#add(message));
         this.#connection = connection;
         if (this.#end !== null) connection.close();
-        else if (isFirst) this.#resolveReady();
+        else if (isFirst) this.#ready.resolve();
         else this.#add(GAP);
         isFirst = false;
         await connection.ended;
@@ -157,7 +153,7 @@ export class Subscription implements AsyncIterableIterator<Message, undefined>, 
   #finish(error: Error | null): void {
     if (this.#end !== null) return;
     this.#end = { error };
-    this.#rejectReady(error ?? new DbError("CLOSED", "the subscription has ended"));
+    this.#ready.reject(error ?? new DbError("CLOSED", "the subscription has ended"));
     this.#options.signal?.removeEventListener("abort", this.#abort);
     this.#open.delete(this);
     this.#wake();
@@ -188,20 +184,13 @@ const OVERHEAD_BYTES = 200;
 /** Marks a position in the queue at which messages may be missing. */
 const GAP = "gap";
 
-interface MessageQueueNode {
-  readonly item: Message | typeof GAP;
-  readonly size: number;
-  next: MessageQueueNode | null;
-}
-
 /**
  * The messages that the application has not consumed yet. The queue is bounded in bytes, so a slow
  * consumer loses messages and sees a gap instead of exhausting memory.
  */
 class MessageQueue {
   readonly #bytesMax: number;
-  #first: MessageQueueNode | null = null;
-  #last: MessageQueueNode | null = null;
+  readonly #items = new Fifo<Message | typeof GAP>();
   #bytes = 0;
   #hasDropped = false;
 
@@ -211,14 +200,10 @@ class MessageQueue {
 
   /** Appends an item, and drops the oldest ones while over the limit. The newest is always kept. */
   add(item: Message | typeof GAP): void {
-    const size = OVERHEAD_BYTES + (item === GAP ? 0 : item.bytes.length);
-    const entry = { item, size, next: null };
-    if (this.#last === null) this.#first = entry;
-    else this.#last.next = entry;
-    this.#last = entry;
-    this.#bytes += size;
-    while (this.#bytes > this.#bytesMax && this.#first !== entry) {
-      this.#drop();
+    this.#items.push(item);
+    this.#bytes += sizeOf(item);
+    while (this.#bytes > this.#bytesMax && this.#items.length > 1) {
+      this.#bytes -= sizeOf(this.#items.shift()!);
       this.#hasDropped = true;
     }
   }
@@ -229,22 +214,18 @@ class MessageQueue {
       this.#hasDropped = false;
       return GAP;
     }
-    const item = this.#first?.item ?? null;
-    if (item !== null) this.#drop();
+    const item = this.#items.shift() ?? null;
+    if (item !== null) this.#bytes -= sizeOf(item);
     return item;
   }
 
   clear(): void {
-    this.#first = null;
-    this.#last = null;
+    this.#items.takeAll();
     this.#bytes = 0;
     this.#hasDropped = false;
   }
+}
 
-  #drop(): void {
-    const { size, next } = this.#first!;
-    this.#first = next;
-    this.#bytes -= size;
-    if (next === null) this.#last = null;
-  }
+function sizeOf(item: Message | typeof GAP): number {
+  return OVERHEAD_BYTES + (item === GAP ? 0 : item.bytes.length);
 }

@@ -144,9 +144,7 @@ class KeyWatch<T> implements Watch<T>, WatchHandle {
     { signal, maxAgeMs = limits.watchAgeMsMax }: WatchOptions,
   ) {
     this.#isList = Array.isArray(keys);
-    this.names = (this.#isList ? (keys as readonly KeyToWatch[]) : [keys as KeyToWatch]).map(
-      nameOf,
-    );
+    this.names = [keys].flat().map(nameOf);
     this.#watches = watches;
     this.#asBytes = asBytes;
     this.#signal = signal;

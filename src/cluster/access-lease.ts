@@ -324,21 +324,16 @@ export class AccessLease {
   }
 
   #peer(id: number): PeerAccess {
-    let peer = this.#peers.get(id);
-    if (peer === undefined) {
-      peer = {
-        versions: NO_VERSIONS,
-        granted: NO_VERSIONS,
-        answered: 0,
-        grantEndMs: -Infinity,
-        delegatedEndMs: -Infinity,
-        request: 0,
-        holdsUntilMs: this.#forgottenUntilMs,
-        outdated: new Map(),
-      };
-      this.#peers.set(id, peer);
-    }
-    return peer;
+    return this.#peers.getOrInsertComputed(id, () => ({
+      versions: NO_VERSIONS,
+      granted: NO_VERSIONS,
+      answered: 0,
+      grantEndMs: -Infinity,
+      delegatedEndMs: -Infinity,
+      request: 0,
+      holdsUntilMs: this.#forgottenUntilMs,
+      outdated: new Map(),
+    }));
   }
 }
 

@@ -25,15 +25,13 @@ export class ApplyWaiters {
    * @param condition Called after each batch of applied entries, but not when the wait starts.
    */
   wait(condition: () => boolean, timeoutMs: number): ApplyWait {
-    let end = (): void => {};
-    const done = new Promise<void>((resolve) => {
-      const timer = this.#scheduler.after(timeoutMs, () => end());
-      end = () => {
-        this.#waits.delete(end);
-        timer.cancel();
-        resolve();
-      };
-    });
+    const { promise: done, resolve } = Promise.withResolvers<void>();
+    const end = (): void => {
+      this.#waits.delete(end);
+      timer.cancel();
+      resolve();
+    };
+    const timer = this.#scheduler.after(timeoutMs, end);
     this.#waits.set(end, condition);
     return { done, end };
   }

@@ -170,8 +170,7 @@ export class Heartbeats {
 
   /** Records a heartbeat from a peer. */
   onHeartbeat(from: number, data: HeartbeatData & { readonly heardClockSteps: number }): void {
-    const { wallMs, memoryPressurePermille, maxMemoryBytes, isLogFull, lags, isShuttingDown } =
-      data;
+    const { wallMs, memoryPressurePermille, maxMemoryBytes, isLogFull } = data;
     const isFirstLimit = memoryPressurePermille > 0 && !this.hasPressure;
     if (isFirstLimit || (data.isOnDisk && !this.hasPeersOnDisk)) this.#events.onPeerLimit();
     this.hasPeersOnDisk ||= data.isOnDisk;
@@ -199,23 +198,11 @@ export class Heartbeats {
     const heardSteps = this.#peerClocks.hasShownOffset(from) ? data.heardClockSteps : -1;
     this.#clock.onHeartbeat(this.#peerClocks.offsetMsOf(from), hasChanged, heardSteps);
     const latest = {
-      clockSteps: data.clockSteps,
+      ...data,
       atMs: this.#clock.monotonicMs(),
       delayMs: Math.max(0, this.#clock.wallMs() - wallMs),
-      memoryPressurePermille,
-      maxMemoryBytes,
-      isLogFull,
-      isDiskFull: data.isDiskFull,
       limitBytes: shardBytes === null ? this.#limitBytesOf(data) : Infinity,
       shardBytes,
-      lags,
-      isShuttingDown,
-      statelessShards: data.statelessShards,
-      usage: data.usage,
-      capacity: data.capacity,
-      sentinelPort: data.sentinelPort,
-      isIndexing: data.isIndexing,
-      abandonedIndexes: data.abandonedIndexes,
     };
     this.#latest.set(from, latest);
     this.hasFullLogs ||= isLogFull;
@@ -388,8 +375,7 @@ export class Heartbeats {
   /** Whether a node's WAL disk is full. For a peer, this requires a recent heartbeat. */
   isLogFull(id: number): boolean {
     if (id === this.#localStatus.nodeId) return this.#localStatus.isLogFull();
-    const latest = this.#latest.get(id);
-    return latest?.isLogFull === true && this.#isFresh(latest.atMs);
+    return this.#recentOf(id)?.isLogFull === true;
   }
 
   /**
@@ -397,8 +383,7 @@ export class Heartbeats {
    */
   isDiskFull(id: number): boolean {
     if (id === this.#localStatus.nodeId) return this.#localStatus.isDiskFull();
-    const latest = this.#latest.get(id);
-    return latest?.isDiskFull === true && this.#isFresh(latest.atMs);
+    return this.#recentOf(id)?.isDiskFull === true;
   }
 
   /**

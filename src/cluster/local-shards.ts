@@ -98,8 +98,7 @@ export class LocalShards<Shard extends LocalShard = LocalShard> extends Map<numb
 
   /** Whether any local replica is saving a snapshot. */
   get isSavingSnapshot(): boolean {
-    for (const { snapshots } of this.values()) if (snapshots.saving) return true;
-    return false;
+    return this.values().some(({ snapshots }) => snapshots.saving);
   }
 
   led(): Shard[] {

@@ -150,8 +150,7 @@ export class LocalStatus {
    * none.
    */
   lags(): readonly MemberLag[] {
-    const isReadReplica = (id: number): boolean =>
-      this.#deps.members.failureDomainOf(id).isReplica === true;
+    const isReadReplica = (id: number): boolean => this.#deps.members.isReadReplica(id);
     const [led, ids] = [this.#deps.shards.led(), this.#deps.members.ids()];
     return combineLags(led.map(({ lags }) => lags.listForNodes(ids, isReadReplica)));
   }

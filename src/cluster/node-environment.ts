@@ -2,6 +2,7 @@
 // implementations of these services.
 import type { Compression } from "../base/compression.ts";
 import type { LogMessage } from "../base/log-messages.ts";
+import type { Applier } from "../replica/apply/applier.ts";
 import type { Clock, Scheduler } from "../platform/clock.ts";
 import type { Disk } from "../platform/disk.ts";
 import type { Random } from "../platform/random.ts";
@@ -50,6 +51,11 @@ export interface NodeOptions {
   readonly askedCacheBytes?: number;
   /** Whether this node's vote counts even if its log may have lost acknowledged writes. */
   readonly acceptLoss: boolean;
+  /**
+   * For a temporary node of the memory engine, states by shard that replace the loaded ones. They
+   * must share their signals, and have the metadata of the shards' snapshots.
+   */
+  readonly states?: ReadonlyMap<number, Applier>;
 }
 
 /**

@@ -15,8 +15,8 @@ export interface MembershipHooks {
 export interface ServerHooks {
   /** Lets blocked clients retry, because entries were applied. */
   wakeClients(): void;
-  /** Sends the replies that have been written. */
-  flushReplies(): void;
+  /** Sends the written replies. Returns true if it has kept some, as in `ReplyBatcher.flush`. */
+  flushReplies(mayKeep: boolean): boolean;
   /** Whether expiration and eviction are suspended, as they are in a standby cluster. */
   isExpirySuspended(): boolean;
   isStandby(): boolean;

@@ -98,7 +98,7 @@ export async function recoverNode(
   const recovery = new WalRecovery();
   const { wal, trust } = await recoverLog(environment, options, recovery);
   const hlc = new HybridClock(environment.clock);
-  const signals = new KeySignals();
+  const signals = options.states?.get(SYSTEM_SHARD)?.keyspace.signals ?? new KeySignals();
   const shards = new LocalShards<Shard>();
   const retainedChanges = new RetainedChanges(environment, options, hlc, shards);
   await retainedChanges.load();

@@ -206,7 +206,7 @@ export class KvorumNode {
     const diskSpace = (this.diskSpace = new DiskSpace({ ...base, cache }, recovered.reserve));
     const logSpace = (this.logSpace = new LogSpace({ clock, nodeId, wal, replicas, diskSpace }));
     environment.disk.mayGrow = (bytes) => logSpace.takeForOtherFile(bytes);
-    const capacity = (this.capacity = new Capacity(environment, shards, cache, diskSpace));
+    const capacity = (this.capacity = new Capacity({ ...base, cache, diskSpace }));
     const tokens = (this.tokens = new TokenMemoryLimit(shards));
     const search = (this.search = new NodeSearch(environment, () => shards.system.memory));
     const localStatus = (this.localStatus = new LocalStatus({
@@ -325,7 +325,7 @@ export class KvorumNode {
       ...base, retainedChanges, loader, diskSpace, splits, remoteShards, router, fence, newShard,
     }));
     const recoveries = new ShardRecoveries({ ...base, slotMap, logs, planWriter, shardSet });
-    const splitProposals = new SplitProposals(environment, replicas, shards, splits);
+    const splitProposals = new SplitProposals({ ...base, splits });
     this.sharding = new Sharding({
       ...base, heartbeats, remoteShards, endpoints, slotMap, rejections, logs, migrationSources,
       transactions, policy, guard, joining, planWriter, fence, recoveries, splitProposals,
@@ -499,7 +499,7 @@ export class KvorumNode {
         router.dispatchQueued();
         this.#server?.wakeClients();
       },
-      flushReplies: () => this.#server?.flushReplies(),
+      flushReplies: (mayKeep) => this.#server?.flushReplies(mayKeep) === true,
       onFull: (isFull) => this.#onLogFull(isFull),
       onFailed: (error) => stopOnWalFailure(error, environment, this.replicas, this.#trust),
       onSnapshotWanted: (shard) => shards.get(shard)?.maintenance.saveInBackground(),

@@ -33,7 +33,7 @@ import type { PeerTransport } from "../transport/peer-transport.ts";
 import type { ChangeSources } from "./changefeed/change-sources.ts";
 import type { Identity } from "./data-dir/identity.ts";
 import type { HeartbeatData, Heartbeats } from "./heartbeats.ts";
-import type { LocalShards } from "./local-shards.ts";
+import type { LocalShard, LocalShards } from "./local-shards.ts";
 import type { NodeCorruption } from "./maintenance/node-corruption.ts";
 import type { MemberDirectory } from "./membership/member-directory.ts";
 import type { NodeEnvironment } from "./node-environment.ts";
@@ -100,7 +100,10 @@ export class Peers {
   readonly health: HealthExchange = new HealthExchange();
   readonly elections: ElectionCauses;
   readonly #deps: PeersDeps;
-  readonly #coldForwards = new ColdForwards((from, forward) => this.#runForward(from, forward));
+  readonly #coldForwards = new ColdForwards((from, forward) => {
+    const shard = this.#deps.shards.get(forward.shard);
+    if (shard !== undefined) this.#runForward(shard, from, forward);
+  });
   readonly #isUp = (id: number): boolean => this.#deps.transport.isUp(id);
   readonly #isBulkUp = (id: number): boolean => this.#deps.transport.isUp(id, "bulk");
 
@@ -274,12 +277,11 @@ export class Peers {
 
   #onForward(from: number, forward: Forward): void {
     const shard = this.#deps.shards.get(forward.shard);
-    if (shard !== undefined) this.#coldForwards.accept(shard, from, forward);
+    if (shard === undefined || this.#coldForwards.tryHold(shard, from, forward)) return;
+    this.#runForward(shard, from, forward);
   }
 
-  #runForward(from: number, forward: Forward): void {
-    const shard = this.#deps.shards.get(forward.shard);
-    if (shard === undefined) return;
+  #runForward(shard: LocalShard, from: number, forward: Forward): void {
     this.#deps.hlc.observe(forward.hlcMs);
     const { request, session, sequence, acknowledged, protocol, epoch, term, flags } = forward;
     const isWrite = (flags & FORWARD_READ) === 0;
@@ -377,9 +379,7 @@ export class Peers {
 }
 
 function responseOf(reply: ForwardReply): ForwardResponse {
-  if (reply.outcome === ForwardOutcome.done) {
-    return { kind: "done", reply: Buffer.from(reply.reply) };
-  }
+  if (reply.outcome === ForwardOutcome.done) return { kind: "done", reply: reply.reply };
   if (reply.outcome === ForwardOutcome.forwardRefused) {
     return { kind: "refused", error: Buffer.from(reply.reply.subarray(1, -2)).toString() };
   }

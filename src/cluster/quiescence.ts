@@ -61,11 +61,7 @@ export class Quiescence {
       const round = replica.beginQuiescentRound(limits.quiescenceIdleMs / TICK_MS, nowMs);
       if (round === 0) continue;
       const begun = { replica, term: replica.term, round };
-      for (const { id } of replica.links.peers) {
-        const rounds = byPeer.get(id);
-        if (rounds === undefined) byPeer.set(id, [begun]);
-        else rounds.push(begun);
-      }
+      for (const { id } of replica.links.peers) byPeer.getOrInsert(id, []).push(begun);
     }
     return byPeer;
   }

@@ -113,16 +113,6 @@ export class ShardSet {
     return this.#deps.shards.plan;
   }
 
-  /** Puts a loaded replica into service. */
-  #add(loaded: LoadedShard): Shard {
-    const { id, wasDropped } = loaded.origin;
-    const shard = this.#deps.newShard(loaded);
-    if (wasDropped === true) this.#possiblyIncomplete.add(id);
-    if (this.#memory !== null) shard.memory.configure(this.#memory);
-
-    return shard;
-  }
-
   /** Whether the placement plan has been read since the system data last changed. */
   get isPlanCurrent(): boolean {
     return this.#deps.shards.system.replica.state.context.systemIndex === this.#systemIndex;
@@ -174,20 +164,11 @@ export class ShardSet {
       return local?.replica.log.trusted === true && !movedAway.includes(local);
     });
     const recovered = [...this.#retired.values()].filter(({ id }) => !this.#isRecoverySourceOf(id));
-    if (
-      created.length + removed.length + movedAway.length + caughtUp.length + recovered.length ===
-      0
-    )
-      return;
+    const changes = { created, removed, recovered, movedAway, caughtUp };
+    if (Object.values(changes).every(({ length }) => length === 0)) return;
     if (environment.clock.monotonicMs() < (this.#noSpaceMs ?? -Infinity) + NO_SPACE_RETRY_MS)
       return;
-    this.#pendingChange = this.#applyChanges({
-      created,
-      removed,
-      recovered,
-      movedAway,
-      caughtUp,
-    }).catch(environment.onFatal);
+    this.#pendingChange = this.#applyChanges(changes).catch(environment.onFatal);
   }
 
   /** Returns the replicas to create, including those that a split of a local replica will fill. */
@@ -422,8 +403,12 @@ export class ShardSet {
     return start + this.#deps.shards.plan.shards.findIndex((shard) => shard.id === id);
   }
 
+  /** Puts a loaded replica into service. */
   async #createReplica(created: ShardOrigin): Promise<Shard> {
     invariant(!this.#deps.shards.has(created.id), "a node has at most one replica of a shard");
-    return this.#add(await this.#deps.loader.load(created, undefined));
+    const shard = this.#deps.newShard(await this.#deps.loader.load(created, undefined));
+    if (created.wasDropped === true) this.#possiblyIncomplete.add(created.id);
+    if (this.#memory !== null) shard.memory.configure(this.#memory);
+    return shard;
   }
 }

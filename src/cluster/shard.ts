@@ -390,7 +390,8 @@ export class Shard implements LocalShard {
     return new Replica(replicaOptions, { raft, applier, initial }, replicas, this.forwarder, {
       areWakeupsRaised: () => {
         const timers = this.#releaser.isIdle ? 0 : Wakeup.timers;
-        const needed = timers | (this.memory.mayBeLimited ? Wakeup.memory : 0);
+        const garbage = this.replica.keyspace.isClean ? 0 : Wakeup.garbage;
+        const needed = timers | garbage | (this.memory.mayBeLimited ? Wakeup.memory : 0);
         return (this.replica.wakeups.raised & needed) === needed;
       },
       // Evict in the same entry as the writes that need the space, to avoid a separate WAL write.

@@ -1,6 +1,6 @@
 // Helpers that all command families share: looking up a key's record, parsing numbers, replying
 // with common errors, and notifying the observer of accesses to keys.
-import { equalBytes, viewOf } from "../base/bytes.ts";
+import { equalBytes } from "../base/bytes.ts";
 import { NO_EXPIRY, RecordType, type Ref } from "../storage/keyspace.ts";
 import type { Keyspace } from "../storage/keyspace-interface.ts";
 import type { CollectionValue } from "../storage/values.ts";
@@ -9,7 +9,7 @@ import type { Args } from "../resp/args.ts";
 import type { ReplyWriter } from "../resp/reply-writer.ts";
 import type { CommandContext, DataCommand, KeySpecification } from "./command.ts";
 import { WRONG_TYPE } from "./errors.ts";
-import { parseRoundedInteger, writeAscii } from "./integers.ts";
+import { NUMBER_BYTES, NUMBER_VIEW, parseRoundedInteger, writeAscii } from "./integers.ts";
 import { entrySupports } from "../base/features.ts";
 
 export const NO_KEYS: KeySpecification = { first: 0, last: 0, step: 0 };
@@ -104,7 +104,7 @@ export function storeArgument(
   context.events?.set(keyIndex, expireAtMs > NO_EXPIRY);
 }
 
-/** Stores the first `length` bytes as the string value of the key in argument `keyIndex`. */
+/** Stores a range of bytes as the string value of the key in argument `keyIndex`. */
 export function storeBytes(
   context: CommandContext,
   args: Args,
@@ -113,6 +113,7 @@ export function storeBytes(
   view: DataView,
   length: number,
   expireAtMs: number,
+  offset = 0,
 ): void {
   context.keyspace.putString(
     context.database,
@@ -122,21 +123,28 @@ export function storeBytes(
     args.length(keyIndex),
     bytes,
     view,
-    0,
+    offset,
     length,
     expireAtMs,
   );
 }
 
-/** Stores ASCII text as the string value of the key in argument 1. */
+/** Stores the text of a number as the string value of the key in argument 1. */
 export function storeText(
   context: CommandContext,
   args: Args,
   text: string,
   expireAtMs: number,
 ): void {
-  const bytes = new Uint8Array(text.length);
-  storeBytes(context, args, 1, bytes, viewOf(bytes), writeAscii(bytes, text), expireAtMs);
+  storeBytes(
+    context,
+    args,
+    1,
+    NUMBER_BYTES,
+    NUMBER_VIEW,
+    writeAscii(NUMBER_BYTES, text),
+    expireAtMs,
+  );
 }
 
 /** Sets the expiration time of the key in argument 1. `NO_EXPIRY` removes it. */
@@ -186,27 +194,19 @@ export function clearDestination(
   index: number,
   count: number,
 ): void {
-  const { keyspace, database, semantics } = context;
-  const isReplaced = count > 0 && entrySupports(semantics, "replacedDestinations");
-  keyspace.remove(
-    database,
-    args.bytes,
-    args.view,
-    args.offset(index),
-    args.length(index),
-    isReplaced,
-  );
+  const isReplaced = count > 0 && entrySupports(context.semantics, "replacedDestinations");
+  removeKey(context, args, index, isReplaced);
 }
 
 /** Removes the key in argument `index`. Returns false if the key does not exist. */
-export function removeKey(context: CommandContext, args: Args, index: number): boolean {
-  return context.keyspace.remove(
-    context.database,
-    args.bytes,
-    args.view,
-    args.offset(index),
-    args.length(index),
-  );
+export function removeKey(
+  { keyspace, database }: CommandContext,
+  args: Args,
+  index: number,
+  isReplaced = false,
+): boolean {
+  const [offset, length] = [args.offset(index), args.length(index)];
+  return keyspace.remove(database, args.bytes, args.view, offset, length, isReplaced);
 }
 
 /** Like {@link removeKey}, but also emits `del`. */

@@ -28,8 +28,6 @@ export interface ScanFormat<Value> {
   readonly parts: number;
   nameOffset(value: Value): number;
   nameLength(value: Value): number;
-  /** Whether the current element has expired. */
-  isExpired?(value: Value): boolean;
   write(value: Value, reply: ReplyWriter): void;
   /** The largest number of elements that is returned in one call. The default is 128. */
   readonly wholeCountMax?: number;
@@ -49,7 +47,7 @@ const options = {
 /**
  * Replies to `key cursor [options]` with elements of the key's value.
  *
- * @remarks It visits COUNT elements twice: first to count the matches, then to write them. It
+ * @remarks It visits COUNT elements twice: first to find the matches, then to write them. It
  *   visits fewer if matching is slow, and never stops between elements with the same hash.
  */
 export function replyScan<Value extends HashedValue>(
@@ -108,34 +106,30 @@ function walkTwice<Value extends HashedValue>(
   const limitMax = Math.ceil(SCAN_WORK_MAX / patternWork);
   const isSmall = isSmallValue(value, format);
   const limit = isSmall ? limitMax : Math.min(options.count, limitMax);
-  // A long name counts as several elements, because the pattern is compared with each of its bytes.
-  const workOf = (): number =>
-    pattern === 0 ? 1 : Math.ceil((format.nameLength(value) + 1) / NAME_BYTES);
-  let left = 0;
-  let found = 0;
-  const count = (): boolean => {
-    if (matches(value, format, args)) found++;
-    left -= workOf();
+  // The positions of the matches among the visited elements.
+  const found: number[] = [];
+  let [left, position, written] = [limit, 0, 0];
+  const find = (): boolean => {
+    if (matches(value, format, args)) found.push(position);
+    position++;
+    // A long name counts as several elements, because the pattern is compared with all its bytes.
+    left -= pattern === 0 ? 1 : Math.floor(format.nameLength(value) / NAME_BYTES) + 1;
     return left > 0;
   };
   const write = (): boolean => {
-    if (matches(value, format, args)) format.write(value, reply);
-    left -= workOf();
-    return left > 0;
+    if (written < found.length && found[written] === position++) {
+      format.write(value, reply);
+      written++;
+    }
+    return written < found.length;
   };
-  const begin = (): void => {
-    left = limit;
-    found = 0;
-  };
-  begin();
-  const isWhole = isSmall && cursor === 0 && visitAll(value, count);
-  if (!isWhole) begin();
-  const next = isWhole ? 0 : value.scan(cursor, count);
-  reply.bulkText(String(next));
-  reply.array(found * format.parts);
-  begin();
+  const isWhole = isSmall && cursor === 0 && visitAll(value, find);
+  if (!isWhole) [left, position, found.length] = [limit, 0, 0];
+  reply.bulkText(String(isWhole ? 0 : value.scan(cursor, find)));
+  reply.array(found.length * format.parts);
+  position = 0;
   if (isWhole) visitAll(value, write);
-  else value.scan(cursor, write);
+  else if (found.length > 0) value.scan(cursor, write);
 }
 
 /**
@@ -153,7 +147,7 @@ function matches<Value extends HashedValue>(
   args: Args,
 ): boolean {
   const { pattern } = options;
-  if (format.isExpired?.(value) === true) return false;
+  if (value.isExpired) return false;
   if (pattern === 0) return true;
   return globMatches(
     args.bytes,

@@ -68,10 +68,19 @@ export function globMatches(
     }
     if (starAt < 0) return false;
     at = starAt;
-    textAt = ++retryAt;
+    textAt = retryAt = skipMismatches(pattern[at]!, text, retryAt + 1, textEnd);
   }
   while (at < patternEnd && pattern[at] === STAR) at++;
   return at === patternEnd;
+}
+
+/** Skips the bytes at which a pattern item fails if it is a literal, at one step each. */
+function skipMismatches(item: number, text: Uint8Array, from: number, end: number): number {
+  if (item === QUESTION || item === OPEN || item === BACKSLASH) return from;
+  let at = from;
+  while (at < end && text[at] !== item) at++;
+  steps += at - from;
+  return at;
 }
 
 /** Whether a pattern is a single `*`, which commands treat as matching everything. */

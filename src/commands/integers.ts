@@ -8,6 +8,10 @@ export const INT64_MAX: bigint = 2n ** 63n - 1n;
 /** The length in bytes of the longest signed 64-bit integer in decimal. */
 export const INTEGER_TEXT_BYTES_MAX = 20;
 
+/** A scratch buffer for the text of any number, including a long double, within one command. */
+export const NUMBER_BYTES: Uint8Array = new Uint8Array(5 * 1024);
+export const NUMBER_VIEW: DataView = new DataView(NUMBER_BYTES.buffer);
+
 const MINUS = 0x2d;
 const ZERO = 0x30;
 const BILLION = 1e9;

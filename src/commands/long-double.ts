@@ -1,5 +1,6 @@
 // Emulates the 80-bit `long double` of x86-64 with exact integers, so that INCRBYFLOAT and timeouts
 // give the same results as in Redis.
+import { HEXADECIMAL, INFINITE, TEXT_BYTES_MAX } from "./sorting/parse-double.ts";
 
 /** The finite number `mantissa` x 2^`exponent`. The mantissa is signed and has at most 64 bits. */
 export interface LongDouble {
@@ -15,12 +16,11 @@ const MANTISSA_BITS = 64;
 const EXPONENT_MIN = -16445;
 /** Finite numbers are below 2 to this power. */
 const BITS_MAX = 16384;
-/** Redis rejects longer texts, because its buffer has 5 KiB including the terminating zero. */
-const TEXT_BYTES_MAX: number = 5 * 1024 - 1;
 /** A larger decimal exponent overflows or underflows, whatever the digits are. */
 const DECIMAL_EXPONENT_MAX = 20000;
 /** The number of decimal places that Redis prints before it removes trailing zeros. */
 const DECIMALS = 17;
+const DECIMAL_SCALE: bigint = 10n ** BigInt(DECIMALS);
 
 /** The greatest finite number. */
 export const LONG_DOUBLE_MAX: LongDouble = {
@@ -30,11 +30,9 @@ export const LONG_DOUBLE_MAX: LongDouble = {
 /** A value above all finite numbers, for use in comparisons. A sum with it is infinite. */
 export const INFINITY: LongDouble = { mantissa: 1n, exponent: BITS_MAX };
 
+const MANTISSA_END: bigint = 1n << BigInt(MANTISSA_BITS);
 const ZERO: LongDouble = { mantissa: 0n, exponent: 0 };
 const DECIMAL = /^([+-]?)(?=\.?[0-9])([0-9]*)(?:\.([0-9]*))?(?:[eE]([+-]?[0-9]+))?$/;
-const HEXADECIMAL =
-  /^([+-]?)0[xX](?=\.?[0-9a-fA-F])([0-9a-fA-F]*)(?:\.([0-9a-fA-F]*))?(?:[pP]([+-]?[0-9]+))?$/;
-const INFINITE = /^[+-]?inf(?:inity)?$/i;
 
 /**
  * Parses a number as C's `strtold` does in the C locale: decimal, hexadecimal or `inf`, rounded to
@@ -98,7 +96,7 @@ export function ceilLongDouble({ mantissa, exponent }: LongDouble): bigint {
 
 /** Formats a number as Redis does: 17 decimal places, without trailing zeros or an exponent. */
 export function formatLongDouble(value: LongDouble): string {
-  const scaled = abs(value.mantissa) * 10n ** BigInt(DECIMALS);
+  const scaled = abs(value.mantissa) * DECIMAL_SCALE;
   const units =
     value.exponent >= 0
       ? scaled << BigInt(value.exponent)
@@ -115,9 +113,13 @@ function fromDecimal(match: RegExpExecArray): LongDouble | undefined {
   if (digits === 0n) return ZERO;
   const power = Number(exponentText) - fraction.length;
   if (Math.abs(power) > DECIMAL_EXPONENT_MAX) return undefined;
-  const scale = 10n ** BigInt(Math.abs(power));
+  // A power of ten is that power of five, times a power of two.
+  const scale = 5n ** BigInt(Math.abs(power));
   const signed = sign === "-" ? -digits : digits;
-  return power >= 0 ? finite(round(signed * scale, 1n, 0)) : finite(round(signed, scale, 0));
+  if (power >= 0) return finite(round(signed * scale, 1n, power));
+  return finite(
+    digits % scale === 0n ? round(signed / scale, 1n, power) : round(signed, scale, power),
+  );
 }
 
 function fromHexadecimal(match: RegExpExecArray): LongDouble | undefined {
@@ -143,21 +145,22 @@ function finite(value: LongDouble | Infinite): LongDouble | undefined {
  */
 function round(numerator: bigint, denominator: bigint, exponent: number): LongDouble | Infinite {
   const magnitude = abs(numerator);
+  const isInRange = exponent >= EXPONENT_MIN && exponent <= BITS_MAX - MANTISSA_BITS;
+  if (denominator === 1n && magnitude < MANTISSA_END && isInRange)
+    return { mantissa: numerator, exponent };
   let shift = bitLength(magnitude) - bitLength(denominator) - MANTISSA_BITS;
   // The quotient has 64 or 65 bits at this shift, so one check is enough.
-  if (bitLength(shifted(magnitude, denominator, shift)) > MANTISSA_BITS) shift++;
+  const partsAt = (bits: number): [bigint, bigint] =>
+    bits >= 0
+      ? [magnitude, denominator << BigInt(bits)]
+      : [magnitude << BigInt(-bits), denominator];
+  const [top, bottom] = partsAt(shift);
+  if (top >= bottom * MANTISSA_END) shift++;
   shift = Math.max(shift, EXPONENT_MIN - exponent);
-  const [top, bottom] =
-    shift >= 0
-      ? [magnitude, denominator << BigInt(shift)]
-      : [magnitude << BigInt(-shift), denominator];
-  const mantissa = divideToEven(top, bottom);
-  if (bitLength(mantissa) + exponent + shift > BITS_MAX) return "infinite";
+  const mantissa = divideToEven(...partsAt(shift));
+  const bits = mantissa === MANTISSA_END ? MANTISSA_BITS + 1 : MANTISSA_BITS;
+  if (bits + exponent + shift > BITS_MAX) return "infinite";
   return { mantissa: numerator < 0n ? -mantissa : mantissa, exponent: exponent + shift };
-}
-
-function shifted(top: bigint, bottom: bigint, shift: number): bigint {
-  return shift >= 0 ? top / (bottom << BigInt(shift)) : (top << BigInt(-shift)) / bottom;
 }
 
 /** Divides two positive integers, rounding to nearest with ties to even. */
@@ -177,7 +180,11 @@ function abs(value: bigint): bigint {
 }
 
 function bitLength(value: bigint): number {
-  if (value === 0n) return 0;
-  const text = value.toString(16);
-  return text.length * 4 - Math.clz32(parseInt(text[0]!, 16)) + 28;
+  // Drop all but a few bits. The logarithm need not be exact, but it is infinite from 2^1024 on.
+  const rough = Math.log2(Number(value));
+  const dropped = Math.max(
+    0,
+    rough < Infinity ? Math.floor(rough) - 4 : value.toString(16).length * 4 - 4,
+  );
+  return dropped + 32 - Math.clz32(Number(value >> BigInt(dropped)));
 }

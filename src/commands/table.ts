@@ -73,6 +73,7 @@ export class CommandTable<T extends CommandTableEntry> {
   readonly #slots: Uint16Array;
   readonly #mask: number;
   readonly #byName = new Map<string, T>();
+  readonly #subcommands = new Map<string, { readonly name: Uint8Array; readonly command: T }[]>();
   readonly #byId: (T | undefined)[] = [];
   /** The length of the longest name. Longer input cannot match, so it is not hashed. */
   #longest = 0;
@@ -115,10 +116,9 @@ export class CommandTable<T extends CommandTableEntry> {
     offset: number,
     length: number,
   ): T | undefined {
-    if (length > this.#longest) return undefined;
-    let text = `${container}|`;
-    for (let at = offset; at < offset + length; at++) text += String.fromCharCode(bytes[at]!);
-    return this.byName(text);
+    for (const { name, command } of this.#subcommands.get(container) ?? [])
+      if (name.length === length && equalsFolded(name, bytes, offset, length)) return command;
+    return undefined;
   }
 
   /**
@@ -151,6 +151,9 @@ export class CommandTable<T extends CommandTableEntry> {
     invariant(!this.#byName.has(command.name), `only one command is named ${command.name}`);
     this.#byName.set(command.name, command);
     this.#longest = Math.max(this.#longest, command.name.length);
+    const [container, name] = command.name.split("|");
+    if (name !== undefined)
+      this.#subcommands.getOrInsert(container!, []).push({ name: Buffer.from(name), command });
     if (command.id === undefined) return;
     invariant(command.id >= 1 && command.id <= ID_MAX, "command IDs are 1 to 65535");
     invariant(this.#byId[command.id] === undefined, `only one command has the ID ${command.id}`);

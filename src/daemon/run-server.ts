@@ -1,6 +1,5 @@
 // Starts one node with its client, peer and HTTP ports, and runs it until a signal or SHUTDOWN.
 import { join } from "node:path";
-import { fileURLToPath } from "node:url";
 import type { NodeOptions } from "../cluster/node-environment.ts";
 import {
   hostPlatformOf,
@@ -11,13 +10,12 @@ import {
 import { applyConfiguration, prepareStart } from "../bootstrap/startup-parameters.ts";
 import { HttpPort } from "../http/http-port.ts";
 import type { HttpOptions, HttpServer } from "../http/http-server.ts";
-import { hasSmallReserve, reserveDescriptors } from "../platform/system/descriptors.ts";
+import { reserveDescriptors } from "../platform/system/descriptors.ts";
 import { provedName } from "../platform/system/node-network.ts";
 import { pause } from "../platform/system/node-scheduler.ts";
-import { importScriptEngine } from "../lua/loaded-engine.ts";
 import { STAYS_ALONE } from "../server/loopback.ts";
 import { openLog, reportTo } from "./node-log.ts";
-import { saveCompileCache, setV8Options } from "./config/v8-options.ts";
+import { setV8Options } from "./config/v8-options.ts";
 import type { ServerConfig } from "./config/server-config.ts";
 import { openClientPorts } from "./client-ports.ts";
 import { startDiskWatchdog } from "./disk-watchdog.ts";
@@ -27,6 +25,7 @@ import { openSentinel } from "./open-sentinel.ts";
 import { openTracer } from "./open-tracer.ts";
 import { StartProgress } from "./start-progress.ts";
 import { ShutdownRequest } from "./signals.ts";
+import { loadBeforeStart, loadRest } from "./load-code.ts";
 import { joinWorkers } from "./workers/worker-queries.ts";
 import { announceReady, checkMemory, notifyParent, reportAccess } from "./startup-messages.ts";
 
@@ -37,13 +36,8 @@ const EXIT_FATAL = 70;
  * failure.
  */
 const EXIT_RESTART = 75;
-/**
- * HTTP starts at its first request to a ready node, or after this delay. It starts even without a
- * leader, because it reports the node's state.
- */
-const HTTP_DELAY_MS_MAX = 1_000;
 /** The dashboard's directory. The path works both from this file and from the bundle. */
-const DASHBOARD_DIRECTORY = join(fileURLToPath(new URL("..", import.meta.url)), "dashboard");
+const DASHBOARD_DIRECTORY = join(import.meta.dirname, "..", "dashboard");
 
 /** The source of each explicitly set setting, by its CONFIG name. */
 type SourcesByParameter = ReadonlyMap<string, string>;
@@ -62,7 +56,7 @@ export async function runServer(given: ServerConfig, sources: SourcesByParameter
   });
   const stop = new ShutdownRequest(given.stopWithStdin);
   const report = reportTo(logger);
-  const httpDelayMs = await preloadIfNeeded(given);
+  const httpDelayMs = await loadBeforeStart(given);
   const networks = openNetworks(given, report, onFatal);
   const host = { ...hostPlatformOf(report), nodeOptions: nodeOptionsOf(given) };
   const progress = new StartProgress(given.data);
@@ -105,27 +99,15 @@ export async function runServer(given: ServerConfig, sources: SourcesByParameter
     announceReady(cluster, config, ports.port);
     return held;
   });
-  // Loading HTTP takes a third of the startup time, so the node does not wait for it to be ready.
+  // Loading HTTP takes a third of the startup time, so a single node is ready before that.
   await Promise.race([firstRequest, stop.requested, pause(httpDelayMs)]);
   const parts = { server, cluster, network: networks.peers };
   const web = http === null ? null : await openWeb(http, parts, { ...config, sources }, report);
   await Promise.race([isReady, stop.requested]);
-  await importScriptEngine();
-  saveCompileCache();
+  await loadRest();
   const save = await stop.requested;
   isStopping = true;
   await shutDownNode({ cluster, server, web, sentinel, logger }, save, config.shutdownDelayMs);
-}
-
-/**
- * A failed import cannot be repeated, so a process with few file descriptors imports its code
- * before it accepts connections. Returns how long the start of HTTP may be delayed.
- */
-async function preloadIfNeeded({ servesHttp }: ServerConfig): Promise<number> {
-  if (!hasSmallReserve()) return HTTP_DELAY_MS_MAX;
-  if (servesHttp) await import("../http/http-server.ts");
-  await importScriptEngine();
-  return 0;
 }
 
 function nodeOptionsOf({ segmentBytes, worker }: ServerConfig): Partial<NodeOptions> {

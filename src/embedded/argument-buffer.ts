@@ -74,8 +74,3 @@ export class ArgumentBuffer {
     bytes.copy(this.bytes, 0, 0, at);
   }
 }
-
-/** Encodes a command for an in-process session. @throws DbError `BAD_CALL` */
-export function encodeForSession(command: Command): (string | Uint8Array)[] {
-  return command.map(encodeWord);
-}

@@ -1,13 +1,14 @@
 // The database that runs in the application's process. It adds synchronous reads, backups and a
 // virtual clock to the common `Database` interface.
 import { DbError } from "../base/errors.ts";
-import { errorFrom, textOrBytes } from "../resp/values.ts";
+import { errorFrom } from "../resp/values.ts";
 import type { Database } from "../client/database.ts";
 import { LinkDatabase } from "../client/link-database.ts";
 import { WRONG_TYPE } from "../commands/errors.ts";
 import { RecordType } from "../storage/keyspace.ts";
 import type { Keyspace } from "../storage/keyspace-interface.ts";
 import type { NodeLink } from "./node-link.ts";
+import { textIn } from "./value-reply.ts";
 import { textOfWord } from "../client/command-keys.ts";
 import { limitArguments } from "../client/input/argument-limits.ts";
 import { aNonNegativeNumber, checked } from "../client/input/checks.ts";
@@ -97,8 +98,8 @@ export class NodeDatabase extends LinkDatabase implements EmbeddedDatabase {
     const keyspace = this.#keyspace(key);
     const ref = this.#find(keyspace, key);
     if (ref === 0) return null;
-    const length = keyspace.valueLengthOf(ref);
-    return textOf(keyspace.bytesOf(ref), keyspace.viewOf(ref), keyspace.valueOffsetOf(ref), length);
+    const at = keyspace.valueOffsetOf(ref);
+    return textIn(keyspace.bytesOf(ref), at, at + keyspace.valueLengthOf(ref));
   }
 
   getBytesSync(key: string | Uint8Array): Buffer | null {
@@ -149,41 +150,4 @@ export class NodeDatabase extends LinkDatabase implements EmbeddedDatabase {
     if (ref !== 0 && keyspace.typeOf(ref) !== RecordType.string) throw errorFrom(WRONG_TYPE);
     return ref;
   }
-}
-
-/** The high bit of each of four bytes, which no ASCII byte has. */
-const ABOVE_ASCII = 0x80808080 | 0;
-/** Longer values go directly to Node's UTF-8 decoder, which scans them faster than this loop. */
-const ASCII_SCAN_BYTES_MAX = 1024;
-
-/** An internal `Buffer` method, which `toString` calls after it has checked its arguments. */
-interface BufferSlices {
-  latin1Slice(from: number, to: number): string;
-}
-
-const HAS_SLICES = "latin1Slice" in Buffer.prototype;
-
-/**
- * Decodes UTF-8 bytes, with a fast path for the common case of ASCII, which needs only a copy.
- * `view` must cover the same memory as `bytes`, from the same offset.
- */
-function textOf(bytes: Uint8Array, view: DataView, at: number, length: number): string {
-  const slices = bytes as unknown as BufferSlices;
-  const end = at + length;
-  if (!HAS_SLICES || length > ASCII_SCAN_BYTES_MAX)
-    return textOrBytes((bytes as Buffer).subarray(at, end));
-  let all = 0;
-  let from = at;
-  for (const last = end - 16; from <= last; from += 16) {
-    all |=
-      view.getInt32(from, true) |
-      view.getInt32(from + 4, true) |
-      view.getInt32(from + 8, true) |
-      view.getInt32(from + 12, true);
-  }
-  for (const last = end - 4; from <= last; from += 4) all |= view.getInt32(from, true);
-  for (; from < end; from++) all |= bytes[from]!;
-  return (all & ABOVE_ASCII) === 0
-    ? slices.latin1Slice(at, end)
-    : textOrBytes((bytes as Buffer).subarray(at, end));
 }

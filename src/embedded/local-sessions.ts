@@ -3,11 +3,11 @@ import { DbError } from "../base/errors.ts";
 import { isSlow } from "../client/command-keys.ts";
 import type { Command, LinkSession } from "../client/link.ts";
 import { SessionPool } from "../client/session-pool.ts";
-import { keepAlive } from "../platform/system/process-hold.ts";
+import { holdProcess, releaseProcess } from "../platform/system/process-hold.ts";
 import { errorFrom, type ReplyOrError, valueFrom, valueOrThrow } from "../resp/values.ts";
 import type { RespServer } from "../server/core/resp-server.ts";
 import { LocalClient, OWNER } from "../server/local-client.ts";
-import { encodeForSession } from "./argument-buffer.ts";
+import { encodeWord } from "../client/input/words.ts";
 
 export class LocalSessions {
   readonly #server: RespServer;
@@ -50,6 +50,7 @@ export class LocalSessions {
   dedicated(): LinkSession {
     const own = this.#idle.acquire() ?? this.open();
     return {
+      isLocal: true,
       callAll: (commands, asBytes) => callLocal(own, commands, asBytes),
       release: () => this.#idle.release(own),
       destroy: () => this.end(own),
@@ -80,9 +81,11 @@ async function callLocal(
   commands: readonly Command[],
   asBytes: boolean,
 ): Promise<ReplyOrError[]> {
-  const textCommands = commands.map(encodeForSession);
+  const textCommands = commands.map((command) => command.map(encodeWord));
+  // Unlike `keepAlive`, this does not create a timer for each call.
+  holdProcess();
   try {
-    const replies = await keepAlive(client.callAll(textCommands));
+    const replies = await client.callAll(textCommands);
     return replies.map((reply) => valueFrom(reply, asBytes));
   } catch (error) {
     if (!(error instanceof DbError) || error.code !== "DISCONNECTED") throw error;
@@ -91,5 +94,7 @@ async function callLocal(
         "may not have run",
       error,
     );
+  } finally {
+    releaseProcess();
   }
 }

@@ -11,8 +11,9 @@ import {
   RETRY_MS,
   type RetryPolicy,
 } from "../client/link.ts";
+import { textOfWord } from "../client/command-keys.ts";
 import { type Message, ReceivedMessage } from "../client/message.ts";
-import { type ChannelNames, errorFrom, type ReplyOrError } from "../resp/values.ts";
+import { type ChannelNames, errorFrom, type ReplyOrError, type Word } from "../resp/values.ts";
 import { wrongArity } from "../commands/errors.ts";
 import type { CommandContext, KeyRequirements } from "../commands/command.ts";
 import { isValueCorruption } from "../storage/disk/value-log.ts";
@@ -39,6 +40,8 @@ import {
 
 const DATABASE = 0;
 const STALL_CHECK_MS = 1_000;
+/** A command that can block can also refer to the change feed, which only a session serves. */
+const namesFeed = (word: Word): boolean => textOfWord(word).startsWith("__changes@");
 
 /**
  * The `DatabaseLink` to an embedded node. The cluster sees all direct calls as coming from one
@@ -88,8 +91,8 @@ export class NodeLink implements DatabaseLink, ReplyTarget {
     this.#get = server.commands.byName("get")!;
     this.#closeNode = closeNode;
     for (const entry of server.commands.all) {
-      if (!entry.isPlain || entry.data!.waits !== undefined || entry.name.includes("|")) continue;
-      this.#direct.set(entry.name.toUpperCase(), entry);
+      const isDirect = entry.data?.waits === undefined ? entry.isPlain : entry.isWrite;
+      if (isDirect && !entry.name.includes("|")) this.#direct.set(entry.name.toUpperCase(), entry);
     }
   }
 
@@ -145,11 +148,8 @@ export class NodeLink implements DatabaseLink, ReplyTarget {
 
   /** Returns true if a key's value must first be loaded from disk. */
   needsDiskRead(key: string | Uint8Array): boolean {
-    const { hasColdValues } = this.#backend;
-    return (
-      hasColdValues &&
-      this.#needsDiskRead(this.#get.need!, this.argumentBuffer.encode(["GET", key]))
-    );
+    if (!this.#backend.hasColdValues) return false;
+    return this.#needsDiskRead(this.#get.need!, this.argumentBuffer.encode(["GET", key]));
   }
 
   /**
@@ -173,7 +173,15 @@ export class NodeLink implements DatabaseLink, ReplyTarget {
   }
 
   readNow(command: Command, asBytes: boolean): Promise<ReplyOrError> | null {
-    return this.#closedError === null ? this.#callDirect(command, asBytes, "now") : null;
+    try {
+      return this.#closedError === null ? this.#callDirect(command, asBytes, "now") : null;
+    } catch (error) {
+      return Promise.reject(error);
+    }
+  }
+
+  hasOneShard(): boolean {
+    return !this.#backend.isSharded;
   }
 
   /**
@@ -197,6 +205,7 @@ export class NodeLink implements DatabaseLink, ReplyTarget {
     // No argument can be too long if the whole buffer is within the limit, which is the usual case.
     const tooLong = args.bytes.length > this.#valueBytesMax ? this.#oversizeError(args) : null;
     if (tooLong !== null) return Promise.reject(tooLong);
+    if (data.waits && (data.waits.timeoutMs(args) >= 0 || command.some(namesFeed))) return null;
     if (entry.mayBeLong && this.#backend.isLong(data, DATABASE, args)) return null;
     if (entry.need !== null && this.#needsDiskRead(entry.need, args)) return null;
     const time = entry.isLogged || when === "after" ? null : this.#backend.leaseReadTime();
@@ -239,11 +248,8 @@ export class NodeLink implements DatabaseLink, ReplyTarget {
     const direct: Promise<ReplyOrError>[] = [];
     // Only a session keeps the order across shards.
     for (const command of this.#backend.isSharded ? [] : commands) {
-      const reply = this.#callDirect(
-        command,
-        asBytes,
-        direct.length === 0 || this.#calls.isEmpty ? "either" : "after",
-      );
+      const when = direct.length === 0 || this.#calls.isEmpty ? "either" : "after";
+      const reply = this.#callDirect(command, asBytes, when);
       if (reply === null) break;
       direct.push(reply.catch((error: unknown) => error as DbError));
     }
@@ -255,8 +261,12 @@ export class NodeLink implements DatabaseLink, ReplyTarget {
     return replies.concat(await this.callAll(rest, asBytes).catch(failAll));
   }
 
-  async session(): Promise<LinkSession> {
+  async session(mayShare = false): Promise<LinkSession> {
     if (this.#closedError !== null) throw this.#closedError;
+    if (mayShare && this.hasOneShard()) {
+      const callAll: LinkSession["callAll"] = (all, asBytes) => this.callAll(all, asBytes);
+      return { callAll, release() {}, destroy() {}, leaveNode() {} };
+    }
     return this.#sessions.dedicated();
   }
 
@@ -266,12 +276,8 @@ export class NodeLink implements DatabaseLink, ReplyTarget {
   ): Promise<LinkSubscription> {
     if (this.#closedError !== null) throw this.#closedError;
     const client = this.#sessions.open();
-    const ended = new Promise<void>((resolve) => {
-      client.onEnd = () => {
-        this.#sessions.end(client);
-        resolve();
-      };
-    });
+    const { promise: ended, resolve } = Promise.withResolvers<void>();
+    client.onEnd = () => resolve(this.#sessions.end(client));
     const listening = subscribeLocally(client, names, (channel, pattern, data) => {
       // Copy the data, because other subscribers may share these bytes and the application may
       // modify them.
@@ -293,7 +299,7 @@ export class NodeLink implements DatabaseLink, ReplyTarget {
       connect: async () => {
         if (this.#closedError !== null) throw this.#closedError;
         const client = this.#sessions.open();
-        await startTracking(client, [], (keys) => {
+        await startTracking(client, (keys) => {
           if (!client.open) this.#sessions.end(client);
           onInvalidate(keys);
         });
@@ -312,18 +318,16 @@ export class NodeLink implements DatabaseLink, ReplyTarget {
   }
 
   pause(ms: number): Promise<void> {
-    return keepAlive(
-      new Promise((resolve) => {
-        const end = (): void => {
-          timer.cancel();
-          this.#pauses.delete(end);
-          resolve();
-        };
-        const timer = this.scheduler.after(ms, end);
-        this.#pauses.add(end);
-        if (this.#isClosed) end();
-      }),
-    );
+    const { promise, resolve } = Promise.withResolvers<void>();
+    const end = (): void => {
+      timer.cancel();
+      this.#pauses.delete(end);
+      resolve();
+    };
+    const timer = this.scheduler.after(ms, end);
+    this.#pauses.add(end);
+    if (this.#isClosed) end();
+    return keepAlive(promise);
   }
 
   close(): Promise<void> {

@@ -3,6 +3,8 @@ import { resolve } from "node:path";
 import { DbError } from "../base/errors.ts";
 import { RetryPolicy } from "../client/link.ts";
 import type { ClusterNode } from "../cluster/cluster-node.ts";
+import type { NodeOptions } from "../cluster/node-environment.ts";
+import { loadSearch } from "../cluster/search/loaded-engine.ts";
 import { MemoryDisk } from "../platform/system/memory-disk.ts";
 import { embeddedClock } from "../platform/system/node-clock.ts";
 import { NodeNetwork } from "../platform/system/node-network.ts";
@@ -50,7 +52,11 @@ export interface OpenedNode {
 }
 
 /** Implements `open`, and also returns the node and its server. */
-export async function openNode(path: string, options: OpenOptions): Promise<OpenedNode> {
+export async function openNode(
+  path: string,
+  options: OpenOptions,
+  nodeOptions: Partial<NodeOptions> = {},
+): Promise<OpenedNode> {
   checked("the path of open", path, aName);
   if (/^[a-z]{2,}:\/\//i.test(path))
     throw new DbError("BAD_CALL", "open takes a directory, not a URL. Use connect for a server");
@@ -76,7 +82,7 @@ export async function openNode(path: string, options: OpenOptions): Promise<Open
   const { clock, scheduler } = time ?? realPlatform;
   const platform: HostPlatform = isInMemory
     ? { ...realPlatform, clock, scheduler, disk: new MemoryDisk(), nodeOptions: MEMORY_FILES }
-    : realPlatform;
+    : { ...realPlatform, nodeOptions };
   const config = configOf(isInMemory ? "/memory" : resolve(path), options);
   if (config.port !== 0) return keepAlive(openOn(platform, config, options, time, null));
   const held = await HeldPort.open(new NodeNetwork(), config.announce, 0);
@@ -106,6 +112,8 @@ async function openOn(
     if (link === null) throw error;
     link.fail(error);
   };
+  // A node that listens may have peers, which must learn whether its indexes are built.
+  if (config.bind.length > 0) await loadSearch();
   const network = new NodeNetwork();
   const cluster = await openCluster(platform, config, network, report, onFatal);
   const server = openServer(platform, cluster, config, network, report, {
@@ -168,15 +176,8 @@ async function advanceNode(
  * still opens.
  */
 async function setChangefeedRetention(link: NodeLink, retention: string): Promise<void> {
-  const present = await link.call(
-    ["CONFIG", "GET", "changefeed-retention"],
-    RetryPolicy.idempotent,
-    false,
-  );
-  if ((present as readonly string[])[1] === retention.toLowerCase()) return;
-  await link.call(
-    ["CONFIG", "SET", "changefeed-retention", retention],
-    RetryPolicy.idempotent,
-    false,
-  );
+  const config = (...words: string[]): Promise<unknown> =>
+    link.call(["CONFIG", ...words], RetryPolicy.idempotent, false);
+  const [, present] = (await config("GET", "changefeed-retention")) as string[];
+  if (present !== retention.toLowerCase()) await config("SET", "changefeed-retention", retention);
 }

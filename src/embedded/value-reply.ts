@@ -1,12 +1,5 @@
 // Builds command replies directly as JavaScript values, without encoding them as RESP.
-import type { DbError } from "../base/errors.ts";
-import {
-  errorFrom,
-  integerFrom,
-  type ReplyOrError,
-  textOrBytes,
-  valueFrom,
-} from "../resp/values.ts";
+import { errorFrom, integerFrom, type ReplyOrError, textOrBytes } from "../resp/values.ts";
 import { ReplyReader } from "../resp/reply-reader.ts";
 import type { ReplyWriter } from "../resp/reply-writer.ts";
 import { longReplyErrorOf } from "../resp/writer.ts";
@@ -15,6 +8,12 @@ import { limits } from "../base/limits/limits.ts";
 interface PartialArray {
   readonly items: ReplyOrError[];
   left: number;
+}
+
+/** Like `textOrBytes` for a range, for which it creates no view if the text is valid. */
+export function textIn(bytes: Uint8Array, from: number, to: number): string {
+  const text = Buffer.prototype.toString.call(bytes, undefined, from, to) as string;
+  return text.includes("\ufffd") ? textOrBytes(Buffer.from(bytes.subarray(from, to))) : text;
 }
 
 /** Collects one reply at a time, which {@link take} then returns. */
@@ -54,7 +53,7 @@ export class ValueReply implements ReplyWriter {
   }
 
   error(text: string): void {
-    this.#put(errorFrom(text) satisfies DbError);
+    this.#put(errorFrom(text));
   }
 
   integer(value: number): void {
@@ -67,8 +66,8 @@ export class ValueReply implements ReplyWriter {
 
   bulk(bytes: Uint8Array, _view: DataView, offset: number, length: number): void {
     if ((this.#bytes += length) > limits.replyBytesMax) return this.#put(null);
-    const range = Buffer.from(bytes.buffer, bytes.byteOffset + offset, length);
-    this.#put(this.asBytes ? Buffer.from(range) : textOrBytes(range));
+    const end = offset + length;
+    this.#put(this.asBytes ? Buffer.from(bytes.subarray(offset, end)) : textIn(bytes, offset, end));
   }
 
   bulkText(text: string): void {
@@ -121,9 +120,7 @@ export class ValueReply implements ReplyWriter {
   raw(bytes: Uint8Array): void {
     const reader = new ReplyReader();
     reader.push(Buffer.from(bytes));
-    for (let reply = reader.next(); reply !== null; reply = reader.next()) {
-      this.#put(valueFrom(reply, this.asBytes));
-    }
+    for (let value; (value = reader.nextValue(this.asBytes)) !== undefined;) this.#put(value);
   }
 
   #put(value: ReplyOrError): void {

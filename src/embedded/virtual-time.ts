@@ -41,9 +41,7 @@ export class VirtualTime {
     this.clock = { monotonicMs: () => this.#nowMs, wallMs: () => startMs + this.#nowMs };
     this.scheduler = {
       after: (delayMs, run) => this.#after(delayMs, run),
-      soon: (run) => {
-        setImmediate(run);
-      },
+      soon: (run) => void setImmediate(run),
     };
   }
 
@@ -75,9 +73,7 @@ export class VirtualTime {
     const timer: VirtualTimer = {
       atMs: this.#nowMs + Math.max(0, delayMs),
       run,
-      cancel: () => {
-        this.#timers.delete(timer);
-      },
+      cancel: () => void this.#timers.delete(timer),
     };
     this.#timers.add(timer);
     return timer;

@@ -5,7 +5,8 @@ import { limits } from "../base/limits/limits.ts";
 import type { ReplyValue } from "../resp/reply-reader.ts";
 import type { LocalClient } from "../server/local-client.ts";
 import { beginEvents, problemEvent } from "./event-streams.ts";
-import { itemsOf, jsonOf, textOf } from "./json-values.ts";
+import { jsonOf } from "./json-responses.ts";
+import { itemsOf, textOf } from "./json-values.ts";
 import { Problem } from "./problem.ts";
 import type { HttpCall } from "./route.ts";
 import { inDedicatedSession, type HttpCommand } from "./run-command.ts";
@@ -122,7 +123,7 @@ function waitForDrain(raw: ServerResponse, client: LocalClient): Promise<void> {
 }
 
 function eventText(item: ReplyValue): string {
-  const [id, event, database, key, command, version, more] = itemsOf(item).map(jsonOf);
+  const [id, event, database, key, command, version, more] = jsonOf(item) as unknown[];
   const head = `id: ${String(id)}\ndata: `;
   if (event === "position") return `event: position\n${head}${JSON.stringify({ id })}\n\n`;
   const change = { id, event, database, key, command, version, more: more === 1 };

@@ -60,8 +60,8 @@ export interface HttpPortOptions {
 export class HttpPort {
   readonly #options: HttpPortOptions;
   readonly #servers: Server[] = [];
-  /** The endpoints' responses that are in progress. */
-  readonly #pendingResponses = new Set<ServerResponse>();
+  /** A count, because the discarded tables of a set keep finished responses in memory. */
+  #pendingResponses = 0;
   /** Null while only probes are answered. */
   #endpoints: RequestListener | null = null;
   #onIdle: () => void = () => {};
@@ -122,7 +122,7 @@ export class HttpPort {
     this.#hold = null;
     return new Promise((resolve) => {
       this.#onIdle = resolve;
-      if (this.#pendingResponses.size === 0) resolve();
+      if (this.#pendingResponses === 0) resolve();
     });
   }
 
@@ -190,19 +190,18 @@ export class HttpPort {
       else this.#hold(request, reply);
       return;
     }
-    this.#pendingResponses.add(reply);
+    this.#pendingResponses++;
     reply.once("close", () => {
-      this.#pendingResponses.delete(reply);
-      if (this.#pendingResponses.size === 0) this.#onIdle();
+      if (--this.#pendingResponses === 0) this.#onIdle();
     });
     this.#endpoints(request, reply);
   }
 
   /** Responds to input that Node.js could not parse as a request, and closes the connection. */
   #rejectMalformed(error: Error, socket: Duplex): void {
-    const hasBegun = [...this.#pendingResponses].some(
-      (reply) => reply.socket === socket && reply.headersSent,
-    );
+    // Node.js's own handler also finds the socket's current response in this undocumented field.
+    const current = Reflect.get(socket, "_httpMessage") as ServerResponse | null | undefined;
+    const hasBegun = current?.headersSent === true;
     if (!socket.writable || hasBegun || codeOf(error) === "ECONNRESET") {
       socket.destroy();
       return;

@@ -62,8 +62,6 @@ export class HttpServer {
   /** The context for operators and the dashboard, which has its own sessions. */
   readonly #operatorContext: HttpContext;
   readonly #app: FastifyInstance;
-  /** The users of requests that were authenticated before their body was read. */
-  readonly #users = new WeakMap<FastifyRequest, { readonly name: RequestUser }>();
   #isShuttingDown = false;
 
   private constructor(options: HttpOptions) {
@@ -136,7 +134,14 @@ export class HttpServer {
       // `HttpPort` opens and closes the server, and responds to malformed requests.
       serverFactory: () => port.firstServer,
       clientErrorHandler: () => {},
+      // Otherwise, fastify loads its own schema compilers, although zod validates the requests.
+      schemaController: {
+        compilersFactory: { buildValidator: noSchema, buildSerializer: noSchema },
+      },
     });
+    // The user of a request that was authenticated before its body was read.
+    app.decorateRequest("user", null);
+    app.decorateRequest("isRead", false);
     app.removeAllContentTypeParsers();
     app.addContentTypeParser("*", { parseAs: "buffer" }, (_request, body, done) => {
       done(null, body);
@@ -173,23 +178,22 @@ export class HttpServer {
         const isOperator = isForOperators || request.headers["kvorum-client"] === "dashboard";
         const context = isOperator ? this.#operatorContext : this.#context;
         let user: RequestUser = null;
-        if (allowsLargeBody) user = this.#users.get(request)!.name;
+        if (allowsLargeBody) user = request.getDecorator<RequestUser>("user");
         else if (!isOpen) {
           const found = context.logins.requiredUserOf(request);
           // The user is usually available synchronously. Skipping `await` then saves a microtask.
           user = typeof found === "object" && found !== null ? await found : found;
         }
         const { query, body } = inputOf(request);
-        const call: HttpCall = { context, request, reply, user, protocol: 3, query, body };
+        const call: HttpCall = { context, request, reply, user, format: null, query, body };
         if (route.permissionCheck !== undefined && !isOpen) {
           throwIfError(await context.sessionPool.reader(user, 0).call(...route.permissionCheck));
         }
         const result = await route.run(call);
         if (result === reply) return reply;
         if (result !== undefined) {
-          if (typeof result === "object" && !Buffer.isBuffer(result))
-            context.unsent.checkJson(call, result);
-          const sent = serializeBody(reply, result);
+          const isBody = typeof result === "string" || Buffer.isBuffer(result);
+          const sent = isBody ? result : context.unsent.serialize(call, result);
           context.unsent.add(call, sent.length);
           return sent;
         }
@@ -202,7 +206,7 @@ export class HttpServer {
   }
 
   async #authenticate(request: FastifyRequest): Promise<void> {
-    this.#users.set(request, { name: await this.#context.logins.requiredUserOf(request) });
+    request.setDecorator("user", await this.#context.logins.requiredUserOf(request));
   }
 
   #isOpen({ isOpen, path }: HttpRoute): boolean {
@@ -228,6 +232,10 @@ export class HttpServer {
   }
 }
 
+function noSchema(): never {
+  throw new Error("no endpoint has a schema for fastify");
+}
+
 /** Returns the methods that a path supports, or an empty array if it has no endpoint. */
 function methodsAt(path: string): readonly string[] {
   if (path === UPSTASH_PATH) return UPSTASH_METHODS;
@@ -240,13 +248,6 @@ function methodsAt(path: string): readonly string[] {
   const methods = new Set<string>(allRoutes.filter(matchesPath).map(({ method }) => method));
   if (methods.has("GET")) methods.add("HEAD");
   return [...methods].toSorted();
-}
-
-/** Returns bytes and strings unchanged, and serializes anything else as JSON. */
-function serializeBody(reply: FastifyReply, result: unknown): Buffer | string {
-  if (Buffer.isBuffer(result) || typeof result === "string") return result;
-  reply.type("application/json; charset=utf-8");
-  return JSON.stringify(result);
 }
 
 function sendProblem(reply: FastifyReply, problem: Problem): void {

@@ -9,13 +9,12 @@ import {
   type ReadConsistency,
   DEFAULT_READ_CONSISTENCY,
 } from "../replica/reads/read-consistency.ts";
+import { jsonWriters } from "./json-responses.ts";
+import type { JsonFormat } from "./json-writer.ts";
 import { Problem } from "./problem.ts";
 
 /** The name of the user that sent a request, or null if the request is not authenticated. */
 export type RequestUser = string | null;
-
-/** The version of RESP that a session uses. */
-export type RespVersion = 2 | 3;
 
 /** A session that many requests share. */
 interface SharedSession {
@@ -45,16 +44,16 @@ export class HttpSessionPool {
     user: RequestUser,
     database: number,
     freshness: ReadConsistency = DEFAULT_READ_CONSISTENCY,
-    protocol: RespVersion = 3,
+    format: JsonFormat | null = null,
   ): LocalClient {
-    return this.#sharedSession(user, database, "r", freshness, protocol);
+    return this.#sharedSession(user, database, "r", freshness, format);
   }
 
   /**
    * Returns a shared session for writes. Do not send commands that block or change session state.
    */
-  writer(user: RequestUser, database: number, protocol: RespVersion = 3): LocalClient {
-    return this.#sharedSession(user, database, "w", DEFAULT_READ_CONSISTENCY, protocol);
+  writer(user: RequestUser, database: number, format: JsonFormat | null = null): LocalClient {
+    return this.#sharedSession(user, database, "w", DEFAULT_READ_CONSISTENCY, format);
   }
 
   /** Opens a dedicated session for one request. The caller must close it. */
@@ -63,24 +62,27 @@ export class HttpSessionPool {
     database: number,
     remote: string,
     readConsistency: ReadConsistency = DEFAULT_READ_CONSISTENCY,
-    protocol: RespVersion = 3,
+    format: JsonFormat | null = null,
   ): LocalClient {
-    return this.#open(user, database, protocol, { remote, user, readConsistency });
+    return this.#open(user, database, format, { remote, user, readConsistency });
   }
 
   #open(
     user: RequestUser,
     database: number,
-    protocol: RespVersion,
+    format: JsonFormat | null,
     options: LocalClientOptions,
   ): LocalClient {
     this.#requireDatabase(user, database);
-    const client = new LocalClient(this.#server, options);
-    // The replies are ignored. If the user lacks permissions, the following commands report it.
-    const select = database === 0 ? [] : [["SELECT", String(database)]];
-    void client.callAll([["HELLO", String(protocol)], ...select]).catch(() => {
-      // The session was closed immediately, and the next command fails for the same reason.
+    const encoder = format && jsonWriters[format];
+    const client = new LocalClient(this.#server, {
+      sharesInput: true,
+      protocol: encoder?.protocol ?? 3,
+      encoder,
+      ...options,
     });
+    // The reply is ignored. If the session has closed, the next command fails for the same reason.
+    if (database !== 0) client.call("SELECT", String(database)).catch(() => {});
     if (this.#isMetered) client.startMetering();
     return client;
   }
@@ -119,10 +121,10 @@ export class HttpSessionPool {
     database: number,
     use: string,
     readConsistency: ReadConsistency,
-    protocol: RespVersion,
+    format: JsonFormat | null,
   ): LocalClient {
     const { consistency, ageMsMax } = readConsistency;
-    const name = `${protocol}${use}${database}${consistency}${ageMsMax} ${user ?? ""}`;
+    const name = `${format}${use}${database}${consistency}${ageMsMax} ${user ?? ""}`;
     const known = this.#shared.get(name);
     if (known !== undefined) {
       known.wasUsed = true;
@@ -130,7 +132,7 @@ export class HttpSessionPool {
     }
     if (this.#shared.size >= limits.httpSessionsMax) this.#evictOne();
     const options = { remote: "http:0", user, readConsistency, isShared: true };
-    const client = this.#open(user, database, protocol, options);
+    const client = this.#open(user, database, format, options);
     this.#shared.set(name, { client, wasUsed: true });
     // A session also ends for other reasons, for example when its user is deleted.
     client.onEnd = () => this.#shared.delete(name);

@@ -47,3 +47,14 @@ test("parses everything else like JSON.parse", () => {
     expect(() => parse(text)).toThrow("not valid JSON");
   }
 });
+
+test("finds the escape sequences and the end of a string of any length", () => {
+  for (let length = 120; length < 140; length++) {
+    const text = "x".repeat(length);
+    const strings = [text, `${text}"1e400`, `${text}\\`, `\\${text}\n${text}"`];
+    const list = JSON.stringify(strings).slice(0, -1);
+    expect(parse(`${list},1e400]`)).toEqual([...strings, "1e400"]);
+    expect(() => parse(String.raw`["${text}\ud800"]`)).toThrow("lone surrogate");
+    expect(() => parse(`["${text}`)).toThrow("not valid JSON");
+  }
+});

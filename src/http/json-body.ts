@@ -22,9 +22,10 @@ const DIGIT_0 = 0x30;
 const DIGIT_9 = 0x39;
 /** Without an exponent, a shorter number is always exact in JavaScript. */
 const INEXACT_LENGTH_MIN = 16;
+/** After this many bytes of a string, a call into C++ finds its end faster than a loop. */
+const LOOP_BYTES_MAX = 128;
 const NUMBER = /^-?(?:0|[1-9]\d*)(?:\.\d+)?(?:e[+-]?\d+)?$/i;
 const INTEGER = /^-?\d+$/;
-const LONE_SURROGATE = /[\ud800-\udfff]/u;
 /** A lookup table with 1 for each byte that can occur in a JSON number. */
 const isNumberByte = Uint8Array.from({ length: 256 }, (_, byte) =>
   "0123456789.eE+-".includes(String.fromCharCode(byte)) ? 1 : 0,
@@ -33,11 +34,6 @@ const quote = Buffer.from('"');
 
 /** Why a string with half of a surrogate pair is rejected. */
 export const NOT_UNICODE = "a string has a lone surrogate, which UTF-8 cannot encode";
-
-/** Whether UTF-8 can encode a string. */
-export function isWellFormed(text: string): boolean {
-  return !LONE_SURROGATE.test(text);
-}
 
 /**
  * Parses a body, or returns undefined if it is empty. Numbers that JavaScript would round become
@@ -95,9 +91,10 @@ function scan(bytes: Buffer, depthMax: number, valuesMax: number): Scan {
       stringAt = at;
       let hasCodeUnit = false;
       for (at++; at < bytes.length && bytes[at] !== QUOTE; at++) {
-        if (bytes[at] === BACKSLASH && bytes[++at] === LETTER_U) hasCodeUnit = true;
+        if (bytes[at] === BACKSLASH) hasCodeUnit = bytes[++at] === LETTER_U || hasCodeUnit;
+        else if (at - stringAt === LOOP_BYTES_MAX) at = plainEnd(bytes, at) - 1;
       }
-      if (hasCodeUnit && !isWellFormed(stringIn(bytes, stringAt, at + 1)))
+      if (hasCodeUnit && !stringIn(bytes, stringAt, at + 1).isWellFormed())
         found.hasLoneSurrogate = true;
     } else if (byte === COLON) {
       if (stringAt < 0 || open.length === 0) throw notJson();
@@ -129,6 +126,13 @@ function scan(bytes: Buffer, depthMax: number, valuesMax: number): Scan {
       throw new Problem("ERR", `the body is nested deeper than ${depthMax} levels`);
   }
   return found;
+}
+
+/** Skips the bytes of a string that are neither quotes nor backslashes, from one such byte on. */
+function plainEnd(bytes: Buffer, from: number): number {
+  const end = Math.max(from + 1, bytes.indexOf(QUOTE, from));
+  const escapeAt = bytes.subarray(from, end).indexOf(BACKSLASH);
+  return escapeAt < 0 ? end : from + escapeAt;
 }
 
 function stringIn(bytes: Buffer, start: number, end: number): string {

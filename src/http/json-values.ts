@@ -1,7 +1,9 @@
-// Converts RESP replies to JSON, and JSON to command arguments. Valid UTF-8 is a JSON string, and
+// The JSON forms of replies and command arguments. Valid UTF-8 is a JSON string, and
 // other bytes are {"base64": "..."}.
 import { isUtf8 } from "node:buffer";
 import * as z from "zod";
+import { limitText } from "../base/limits/limit.ts";
+import { limits } from "../base/limits/limits.ts";
 import type { ReplyValue } from "../resp/reply-reader.ts";
 import { throwIfError, Problem } from "./problem.ts";
 
@@ -35,14 +37,8 @@ export const commandSchema: z.ZodType<readonly (JsonBytes | number)[]> = z
   .min(1)
   .meta({ id: "Command", description: "A Redis command name followed by its arguments." });
 
-/** A command reply in JSON, with its RESP3 type. */
-export interface JsonReply {
-  readonly type: string;
-  readonly value: unknown;
-}
-
-/** The schema of {@link JsonReply}. */
-export const replySchema: z.ZodType<JsonReply> = z
+/** The schema of a command reply, with its RESP3 type. */
+export const replySchema: z.ZodType = z
   .object({
     type: z
       .enum(["string", "status", "integer", "double", "boolean", "null"])
@@ -51,21 +47,8 @@ export const replySchema: z.ZodType<JsonReply> = z
   })
   .meta({ id: "Reply", description: "The reply of a command, with its RESP3 type." });
 
-const TYPES: Readonly<Record<ReplyValue["kind"], string>> = {
-  simple: "status",
-  error: "error",
-  double: "double",
-  number: "integer",
-  bulk: "string",
-  verbatim: "string",
-  integer: "integer",
-  boolean: "boolean",
-  nil: "null",
-  array: "array",
-  set: "set",
-  push: "array",
-  map: "map",
-};
+/** The size of a control character in JSON, such as `\u0000`. */
+export const ESCAPE_BYTES = 6;
 
 /** Encodes bytes as a string if they are valid UTF-8, and as base64 otherwise. */
 export function jsonBytes(bytes: Buffer): JsonBytes {
@@ -78,46 +61,8 @@ export function argOf(value: JsonBytes | number): string | Buffer {
   return String(value);
 }
 
-/** Converts a reply to JSON, together with its type. */
-export function jsonReply(reply: ReplyValue): JsonReply {
-  return {
-    type: TYPES[reply.kind],
-    value: reply.kind === "map" ? jsonPairs(reply.items) : jsonOf(reply),
-  };
-}
-
-/** Converts a reply, or an element of one, to JSON without its type. */
-export function jsonOf(reply: ReplyValue): unknown {
-  switch (reply.kind) {
-    case "nil":
-      return null;
-    case "boolean":
-      return reply.value;
-    case "bulk":
-    case "verbatim":
-      return jsonBytes(reply.bytes);
-    case "integer":
-    case "number":
-    case "double":
-      return jsonNumber(reply.text);
-    case "simple":
-      return reply.text;
-    case "error":
-      return Problem.ofReply(reply.text);
-    case "map":
-      // Without its type, an object with only this name could not be told from bytes.
-      return reply.items.length === 2 && jsonOf(reply.items[0]!) === "base64"
-        ? [reply.items.map(jsonOf)]
-        : jsonPairs(reply.items);
-    case "array":
-    case "set":
-    case "push":
-      return reply.items.map(jsonOf);
-  }
-}
-
 /** Returns a number, or the original text if a JSON number cannot represent it exactly. */
-function jsonNumber(text: string): number | string {
+export function jsonNumber(text: string): number | string {
   const value = Number(text);
   if (!Number.isFinite(value)) return text;
   return Number.isInteger(value) && !Number.isSafeInteger(value) ? text : value;
@@ -129,18 +74,18 @@ function jsonNumber(text: string): number | string {
  *
  * @param isOrdered Whether the order matters. JavaScript moves integer names to the front.
  */
-export function jsonPairs(items: readonly ReplyValue[], isOrdered = false): unknown {
-  const pairs: [unknown, unknown][] = [];
-  for (let at = 0; at + 1 < items.length; at += 2) {
-    pairs.push([jsonOf(items[at]!), jsonOf(items[at + 1]!)]);
+export function jsonPairs(values: readonly unknown[], isOrdered = false): unknown {
+  // Without a prototype, `__proto__` is a name like any other.
+  const object = Object.create(null) as Record<string, unknown>;
+  let at = 0;
+  for (; at + 1 < values.length; at += 2) {
+    const name = values[at] as string;
+    if (typeof name === "object" || object[name] !== undefined) break;
+    object[name] = values[at + 1];
   }
-  const names = new Set(pairs.map(([name]) => name));
-  const isObject = names.size === pairs.length && pairs.every(([name]) => typeof name !== "object");
-  if (!isObject) return pairs;
-  // `fromEntries` creates own properties for all names, including `__proto__`.
-  const object = Object.fromEntries(pairs) as object;
-  const isReordered = isOrdered && Object.keys(object).some((name, at) => name !== pairs[at]![0]);
-  return isReordered ? pairs : object;
+  const isReordered = isOrdered && Object.keys(object).some((name, i) => name !== values[2 * i]);
+  if (at + 1 >= values.length && !isReordered) return object;
+  return Array.from({ length: values.length >> 1 }, (_, i) => values.slice(2 * i, 2 * i + 2));
 }
 
 /**
@@ -162,4 +107,45 @@ export function itemsOf(reply: ReplyValue | undefined): readonly ReplyValue[] {
   if (reply === undefined) return [];
   throwIfError(reply);
   return "items" in reply ? reply.items : [];
+}
+
+/** Checks the strings of a value before its conversion to JSON, which can be six times as large. */
+export function jsonFits(value: unknown, bytesMax: number): boolean {
+  return (
+    sumOfStrings(value, null) * ESCAPE_BYTES <= bytesMax ||
+    sumOfStrings(value, jsonBytesOf) <= bytesMax
+  );
+}
+
+/** Returns the problem of a response that exceeds `httpJsonBytesMax`. */
+export function tooLongForJson(isRead: boolean): Problem {
+  const limit = limitText(limits.httpJsonBytesMax);
+  const why = `its response is longer than ${limit} as JSON. Request less data`;
+  return isRead
+    ? new Problem("TOO_LARGE", `the read was rejected, because ${why}`)
+    : new Problem("UNCERTAIN", `the request has run, but ${why}`);
+}
+
+/** @param sizeOf Null stands for the length. */
+function sumOfStrings(value: unknown, sizeOf: typeof jsonBytesOf | null): number {
+  if (typeof value === "string" || value instanceof Buffer) return sizeOf?.(value) ?? value.length;
+  if (typeof value !== "object" || value === null) return 0;
+  let sum = 0;
+  if (Array.isArray(value)) for (const item of value) sum += sumOfStrings(item, sizeOf);
+  else
+    for (const name in value)
+      sum += sumOfStrings(name, sizeOf) + sumOfStrings(value[name as never], sizeOf);
+  return sum;
+}
+
+/** Estimates the size in JSON. Bytes that are not valid UTF-8 are encoded as base64. */
+function jsonBytesOf(text: string | Buffer): number {
+  const isString = typeof text === "string";
+  if (!isString && !isUtf8(text)) return (text.length * 4) / 3;
+  let bytes = Buffer.byteLength(text);
+  for (let at = 0; at < text.length && bytes <= limits.httpJsonBytesMax; at++) {
+    const code = isString ? text.charCodeAt(at) : text[at]!;
+    if (code < 0x20) bytes += code === 0x0a || code === 0x09 ? 1 : ESCAPE_BYTES - 1;
+  }
+  return bytes;
 }

@@ -1,6 +1,6 @@
 // Authenticates HTTP requests by password (Basic), by session token (Bearer or cookie), by client
 // certificate, or by a token of the Upstash protocol.
-import { createHash } from "node:crypto";
+import { hash as digestOf } from "node:crypto";
 import type { IncomingHttpHeaders } from "node:http";
 import type { Socket } from "node:net";
 import type { FastifyRequest } from "fastify";
@@ -65,7 +65,7 @@ export class Logins {
     const token = this.#cookie.exec(cookie)?.[1];
     const credential = authorization ?? token;
     if (credential === undefined) return this.#byCertificate(socket);
-    const hash = createHash("sha256").update(credential).digest("base64");
+    const hash = digestOf("sha256", credential, "base64");
     const cached = this.#credentialCache.get(socket);
     if (cached?.credential === hash && this.#tokens.isValid(cached.proof)) return cached.proof.user;
     const remember = (proof: AuthProof): RequestUser => {
@@ -119,7 +119,7 @@ export class Logins {
     await this.#server.access?.whenUsersRefreshed();
     const token = match[1] ?? "";
     // The prefix keeps the other endpoints from accepting this token from the cache.
-    const credential = `upstash ${createHash("sha256").update(token).digest("base64")}`;
+    const credential = `upstash ${digestOf("sha256", token, "base64")}`;
     const cached = this.#credentialCache.get(socket);
     if (cached?.credential === credential && this.#tokens.isValid(cached.proof))
       return cached.proof.user;

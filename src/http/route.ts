@@ -9,7 +9,8 @@ import type { StateStreams } from "./state-streams.ts";
 import type { RespServer } from "../server/core/resp-server.ts";
 import type { ChartRecorder } from "./chart-recorder.ts";
 import type { ChangeStreams } from "./change-streams.ts";
-import type { HttpSessionPool, RequestUser, RespVersion } from "./http-session-pool.ts";
+import type { HttpSessionPool, RequestUser } from "./http-session-pool.ts";
+import type { JsonFormat } from "./json-writer.ts";
 import type { Logins } from "./logins.ts";
 import type { MessageStreams } from "./message-streams.ts";
 import type { HistoryRecorder } from "./history-recorder.ts";
@@ -68,8 +69,8 @@ export interface HttpCall<Query = unknown, Body = unknown> {
   readonly request: FastifyRequest;
   readonly reply: FastifyReply;
   readonly user: RequestUser;
-  /** Determines the shapes of the replies to the request's commands. */
-  readonly protocol: RespVersion;
+  /** The format in which reads write their replies, or null if the endpoint examines them. */
+  readonly format: JsonFormat | null;
   readonly query: Query;
   readonly body: Body;
 }

@@ -57,6 +57,32 @@ test("pipelines writes and returns each result in order", async () => {
   expect(results).toEqual(expected);
 });
 
+test("sends all writes together once the first has had a brief reply", async () => {
+  const sets = Array.from({ length: 100 }, (_, at) => ["SET", `key:${at}`, "value"]);
+  expect((await batch(sets)).inFlightMax).toBe(99);
+  // These replies could have any size.
+  const swaps = sets.map((args) => args.concat("GET"));
+  expect((await batch(swaps)).inFlightMax).toBe(37);
+  expect((await batch([["SET", "new", "value", "NX"], ...swaps])).inFlightMax).toBe(38);
+});
+
+test("a result that is too long as JSON fails alone, wherever it is in the batch", async () => {
+  await batch([["SET", "zeros", "\0".repeat(3_000)]]);
+  changeLimits({ httpJsonBytesMax: 10_000 });
+  const [count, read] = [
+    ["INCR", "n"],
+    ["GET", "zeros"],
+  ];
+  const { results } = await batch([read, count, read, ["GETEX", "zeros", "PERSIST"], count]);
+  expect(results.map(({ value }) => value.code ?? value)).toEqual([
+    "TOO_LARGE",
+    1,
+    "TOO_LARGE",
+    "UNCERTAIN",
+    2,
+  ]);
+});
+
 test("skips the remaining commands once the results exceed the size limit", async () => {
   changeLimits({ httpBatchResultBytesMax: 1_000 });
   await batch([["SET", "long", "x".repeat(400)]]);
@@ -65,6 +91,16 @@ test("skips the remaining commands once the results exceed the size limit", asyn
   expect(results.filter(({ type }) => type === "string")).toHaveLength(3);
   expect(results.at(-1)!.value).toMatchObject({ code: "TOO_LARGE" });
   expect((await batch([["STRLEN", "long"]])).results).toEqual([{ type: "integer", value: 400 }]);
+});
+
+test("ends a pipeline whose results are far larger than the earlier ones", async () => {
+  changeLimits({ httpBatchResultBytesMax: 1_000_000 });
+  await batch([["SET", "long", "x".repeat(100_000)]]);
+  const reads = Array.from({ length: 511 }, (_, at) => ["GET", at < 255 ? "missing" : "long"]);
+  const { results } = await batch(reads);
+  expect(results).toHaveLength(511);
+  // The guard fires at twice the limit, and the session then sends the replies that it has.
+  expect(results.filter(({ type }) => type === "string").length).toBeLessThan(40);
 });
 
 test("an oversized argument does not fail other commands", async () => {

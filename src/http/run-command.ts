@@ -55,7 +55,7 @@ export async function runCommand(
   const kind = commandKindOf(call, args);
   if (kind === "write") return runWrite(call, database, args);
   if (kind === "other") return runDedicated(call, database, args, freshness);
-  const client = call.context.sessionPool.reader(call.user, database, freshness, call.protocol);
+  const client = call.context.sessionPool.reader(call.user, database, freshness, call.format);
   return callTraced(call, client, args);
 }
 
@@ -72,7 +72,7 @@ export async function runWrite(
   const mayWait =
     server.services.pause?.holdsWrites === true || !server.node.report.allShardsHaveLeaders();
   if (mayWait) return runDedicated(call, database, args);
-  return callTraced(call, sessionPool.writer(call.user, database, call.protocol), args);
+  return callTraced(call, sessionPool.writer(call.user, database, call.format), args);
 }
 
 /**
@@ -129,9 +129,9 @@ export async function inDedicatedSession<T>(
   run: (client: LocalClient) => Promise<T>,
   freshness: ReadConsistency = latestConsistencyOf(call),
 ): Promise<T> {
-  const { context, user, request, protocol } = call;
+  const { context, user, request, format } = call;
   const remote = remoteOf(request.socket);
-  const client = context.sessionPool.dedicated(user, database, remote, freshness, protocol);
+  const client = context.sessionPool.dedicated(user, database, remote, freshness, format);
   const onClose = (): void => client.close();
   request.raw.socket.once("close", onClose);
   try {
@@ -153,13 +153,16 @@ export function callTraced(
   args: HttpCommand,
 ): Promise<ReplyValue> {
   requireWithinLimits(call, args);
-  const { traceparent } = call.request.headers;
-  const exporter = call.context.server.services.tracing?.exporter ?? null;
-  if (exporter === null || typeof traceparent !== "string") {
-    return client.send(args);
-  }
-  // Ignore the reply of `KV.TRACE`, because an invalid `traceparent` must not fail the request.
-  return client.callAll([["KV.TRACE", traceparent], args]).then((replies) => replies[1]!);
+  const trace = traceCommandOf(call);
+  if (trace === null) return client.send(args);
+  return client.callAll([trace, args]).then((replies) => replies[1]!);
+}
+
+/** Returns what precedes each traced command, or null. Its error must not fail the request. */
+export function traceCommandOf({ context, request }: HttpCall): HttpCommand | null {
+  const { traceparent } = request.headers;
+  const exporter = context.server.services.tracing?.exporter ?? null;
+  return exporter === null || typeof traceparent !== "string" ? null : ["KV.TRACE", traceparent];
 }
 
 /** The RESP overhead of an argument, excluding the digits of its length: `$` and two CRLFs. */
@@ -171,44 +174,44 @@ const ARG_OVERHEAD_BYTES = 5;
  *
  * @throws Problem `TOO_LARGE`
  */
-export function requireWithinLimits({ context }: HttpCall, args: HttpCommand): void {
+export function requireWithinLimits(call: HttpCall, args: HttpCommand): void {
+  const detail = oversizeOf(call, args);
+  if (detail !== null) throw new Problem("TOO_LARGE", detail);
+}
+
+/** Returns why a command exceeds the protocol limits, or null. */
+export function oversizeOf({ context }: HttpCall, args: HttpCommand): string | null {
   const { argumentsMax, argumentBytesMax, requestBytesMax } = context.server.options.limits;
+  // A character takes at most three bytes, and the length of an argument at most ten digits.
+  const bound = args.reduce((sum, { length }) => sum + 3 * length + 16, 16);
+  if (args.length <= argumentsMax && bound <= Math.min(argumentBytesMax, requestBytesMax))
+    return null;
   let bytes = ARG_OVERHEAD_BYTES + String(args.length).length;
   for (const arg of args) {
     const length = Buffer.byteLength(arg);
     if (length > argumentBytesMax) {
-      const detail =
-        `an argument of ${length} bytes is too large: ` +
-        `proto-max-bulk-len is ${argumentBytesMax}`;
-      throw new Problem("TOO_LARGE", detail);
+      const limit = `proto-max-bulk-len is ${argumentBytesMax}`;
+      return `an argument of ${length} bytes is too large: ${limit}`;
     }
     bytes += ARG_OVERHEAD_BYTES + String(length).length + length;
   }
-  if (args.length > argumentsMax || bytes > requestBytesMax) {
-    const detail =
-      `the command is too large: the limits are ${argumentsMax} arguments and ` +
-      `${requestBytesMax} bytes`;
-    throw new Problem("TOO_LARGE", detail);
-  }
+  if (args.length <= argumentsMax && bytes <= requestBytesMax) return null;
+  const both = `${argumentsMax} arguments and ${requestBytesMax} bytes`;
+  return `the command is too large: the limits are ${both}`;
 }
 
-/**
- * Classifies a command as a non-blocking read or write of data, or as "other".
- * @throws Problem if the command is not supported over HTTP.
- */
-export function commandKindOf(
-  { context }: HttpCall,
-  args: HttpCommand,
-): "read" | "write" | "other" {
-  const { commands } = context.server;
+/** A non-blocking read or write of data, or any other command. */
+export type CommandKind = "read" | "write" | "other";
+
+/** @throws Problem if the command is not supported over HTTP. */
+export function commandKindOf({ context }: HttpCall, args: HttpCommand): CommandKind {
   const name = args[0]!.toString().toLowerCase();
-  const bytes = Buffer.from(name);
-  const found = commands.lookup(bytes, 0, bytes.length);
-  const second = String(args[1] ?? "").toLowerCase();
+  const found = name.includes("|") ? undefined : context.server.commands.byName(name);
   // `KV.ONCE token EXEC` is also an EXEC, and would end a request's transaction early.
   const isExec = name === "kv.once" && String(args[2]).toLowerCase() === "exec";
   const effective = isExec ? "exec" : name;
-  const reason = UNSUPPORTED.get(effective) ?? UNSUPPORTED.get(`${name}|${second}`);
+  const second = name === "client" ? `|${String(args[1]).toLowerCase()}` : "";
+  const reason = UNSUPPORTED.get(effective + second);
   if (reason !== undefined)
     throw new Problem("ERR", `${effective.toUpperCase()} is not supported over HTTP: ${reason}`);
   if (found?.data?.waits !== undefined || found?.data === null || found === undefined)

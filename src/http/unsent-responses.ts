@@ -1,24 +1,29 @@
 // Limits the memory of large responses that clients have not read yet. Above one limit, a large
 // read is rejected if its client already has an unread response. Above a higher limit, all large
 // reads are rejected. Small responses are never rejected.
-import { isUtf8 } from "node:buffer";
 import type { FastifyRequest } from "fastify";
+import { bufferPool } from "../base/buffer-pool.ts";
 import { limits } from "../base/limits/limits.ts";
+import { jsonFits, tooLongForJson } from "./json-values.ts";
 import { Problem } from "./problem.ts";
 import type { HttpCall } from "./route.ts";
-import { limitText } from "../base/limits/limit.ts";
 
+/** Node.js sends a shorter text in one write with the headers. Longer ones are sent as buffers. */
+export const TEXT_BYTES_MAX = 4096;
+const JSON_TYPE = "application/json; charset=utf-8";
 /** Smaller responses are not counted. */
 const LARGE_BYTES_MIN = 64 * 1024;
-/** The size of a control character in JSON, such as `\u0000`. */
-const ESCAPE_BYTES = 6;
+
+/** Whether a request has written nothing. A GET request of the Upstash protocol can write. */
+export function isRead({ request, format }: HttpCall): boolean {
+  return (request.method === "GET" && format === null) || request.getDecorator("isRead");
+}
 
 /**
  * Counts the bytes of unsent large responses on one HTTP port, in total and per address and user.
  */
 export class UnsentResponses {
   readonly #byReader = new Map<string, number>();
-  readonly #reads = new WeakSet<FastifyRequest>();
   #bytes = 0;
 
   /**
@@ -26,46 +31,47 @@ export class UnsentResponses {
    * response.
    */
   markReadOnly(request: FastifyRequest): void {
-    this.#reads.add(request);
+    request.setDecorator("isRead", true);
   }
 
   /**
    * Counts a response until it has been sent or its client has disconnected.
    *
-   * @param isRead Whether the method of the request implies that it has written nothing.
    * @throws Problem `TRYAGAIN` if the response would exceed a limit.
    */
-  add(
-    { request, reply, user }: HttpCall,
-    bytes: number,
-    isRead: boolean = request.method === "GET",
-  ): void {
+  add(call: HttpCall, bytes: number): void {
     if (bytes < LARGE_BYTES_MIN) return;
+    const { request, reply, user } = call;
     const reader = `${request.socket.remoteAddress} ${user ?? ""}`;
     // Only reads are rejected, because a client must receive the result of a write.
-    if (isRead || this.#reads.has(request)) this.#requireCapacity(reader, bytes);
+    if (isRead(call)) this.#requireCapacity(reader, bytes);
     this.#count(reader, bytes);
     reply.raw.once("close", () => this.#count(reader, -bytes));
   }
 
   /**
-   * Checks a result before it is converted to JSON, which can be six times as large.
-   *
-   * @param isRead See {@link add}.
+   * Serializes a result. New memory would cost more than sending it.
    * @throws Problem if its strings would exceed `httpJsonBytesMax`.
    */
-  checkJson(
-    { request }: HttpCall,
-    result: unknown,
-    isRead: boolean = request.method === "GET",
-  ): void {
-    const bytesMax = limits.httpJsonBytesMax;
-    if (sumOfStrings(result, ({ length }) => length) * ESCAPE_BYTES <= bytesMax) return;
-    if (sumOfStrings(result, jsonBytesOf) <= bytesMax) return;
-    const why = `its response is longer than ${limitText(bytesMax)} as JSON. Request less data`;
-    if (isRead || this.#reads.has(request))
-      throw new Problem("TOO_LARGE", `the read was rejected, because ${why}`);
-    throw new Problem("UNCERTAIN", `the request has run, but ${why}`);
+  serialize(call: HttpCall, result: unknown): string | Buffer {
+    if (!jsonFits(result, limits.httpJsonBytesMax)) throw tooLongForJson(isRead(call));
+    const text = JSON.stringify(result);
+    call.reply.type(JSON_TYPE);
+    if (text.length <= TEXT_BYTES_MAX) return text;
+    const bytes = bufferPool.acquire(Buffer.byteLength(text));
+    this.releaseWhenSent(call, bytes);
+    return bytes.subarray(0, bytes.write(text));
+  }
+
+  /** Returns JSON text in the form that is fastest to send. */
+  asJsonBody(call: HttpCall, bytes: Buffer): string | Buffer {
+    call.reply.type(JSON_TYPE);
+    return bytes.length <= TEXT_BYTES_MAX ? bytes.toString() : bytes;
+  }
+
+  /** Returns a buffer to the pool when the operating system has the whole response. */
+  releaseWhenSent({ reply }: HttpCall, bytes: Buffer | undefined): void {
+    if (bytes !== undefined) reply.raw.once("finish", () => bufferPool.release(bytes));
   }
 
   #requireCapacity(reader: string, bytes: number): void {
@@ -91,27 +97,4 @@ export class UnsentResponses {
     if (readerBytes === 0) this.#byReader.delete(reader);
     else this.#byReader.set(reader, readerBytes);
   }
-}
-
-function sumOfStrings(value: unknown, sizeOf: (text: string | Buffer) => number): number {
-  if (typeof value === "string" || Buffer.isBuffer(value)) return sizeOf(value);
-  if (typeof value !== "object" || value === null) return 0;
-  let sum = 0;
-  if (Array.isArray(value)) for (const item of value) sum += sumOfStrings(item, sizeOf);
-  else
-    for (const [name, item] of Object.entries(value))
-      sum += sizeOf(name) + sumOfStrings(item, sizeOf);
-  return sum;
-}
-
-/** Estimates the size in JSON. Bytes that are not valid UTF-8 are encoded as base64. */
-function jsonBytesOf(text: string | Buffer): number {
-  const isString = typeof text === "string";
-  if (!isString && !isUtf8(text)) return (text.length * 4) / 3;
-  let bytes = Buffer.byteLength(text);
-  for (let at = 0; at < text.length && bytes <= limits.httpJsonBytesMax; at++) {
-    const code = isString ? text.charCodeAt(at) : text[at]!;
-    if (code < 0x20) bytes += code === 0x0a || code === 0x09 ? 1 : ESCAPE_BYTES - 1;
-  }
-  return bytes;
 }

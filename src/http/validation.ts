@@ -46,6 +46,7 @@ export function strict<Schema extends z.ZodType>(schema: Schema): Schema {
 
 /** A named schema must have only one copy, because OpenAPI refers to it by its name. */
 const strictCopies = new WeakMap<z.ZodType, z.ZodType>();
+const compiledCopies = new WeakMap<z.ZodType, z.ZodType>();
 
 /**
  * Checks a part of a request against its schema.
@@ -54,7 +55,8 @@ const strictCopies = new WeakMap<z.ZodType, z.ZodType>();
  * @throws Problem
  */
 export function validate<T>(schema: z.ZodType<T>, value: unknown, where: string): T {
-  const result = schema.safeParse(value);
+  const compiled = compiledCopies.getOrInsertComputed(schema, () => z.compile(schema));
+  const result = (compiled as typeof schema).safeParse(value);
   if (result.success) return result.data;
   const { issues } = schema.safeParse(value, { error: unknownFieldText }).error!;
   // A misspelled field also causes a missing one, but explains more.

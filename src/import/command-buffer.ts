@@ -2,6 +2,7 @@
 import { copyBytes } from "../base/bytes.ts";
 import { INTEGER_TEXT_BYTES_MAX, writeInteger } from "../commands/integers.ts";
 import { OperationBuffer } from "../commands/internal/operation.ts";
+import type { ByteRange } from "../commands/rdb/byte-range.ts";
 import type { Args } from "../resp/args.ts";
 import type { CommandArg } from "./server-link.ts";
 
@@ -14,11 +15,15 @@ const INITIAL_BYTES = 4096;
  * A growable buffer of encoded commands that records where each command starts.
  * @example
  * commands.add("DEL", key);
- * commands.begin(2).arg("GET").argument(args, 1);
+ * commands.begin(2, "GET").argument(args, 1);
  */
 export class CommandBuffer {
-  readonly #out = new OperationBuffer(INITIAL_BYTES);
+  readonly #out: OperationBuffer;
   readonly #starts: number[] = [];
+
+  constructor(initialBytes: number = INITIAL_BYTES) {
+    this.#out = new OperationBuffer(initialBytes);
+  }
 
   get count(): number {
     return this.#starts.length;
@@ -60,34 +65,36 @@ export class CommandBuffer {
     this.addEncoded(bytes, view, other.#starts[index]!, other.#endOf(index));
   }
 
-  /**
-   * Starts a command. The caller must then append exactly `argCount` arguments, including the name.
-   */
-  begin(argCount: number): this {
+  /** Starts a command. The caller must append the rest of `argCount`, which includes the name. */
+  begin(argCount: number, ...first: readonly CommandArg[]): this {
     this.#starts.push(this.#out.length);
     this.#writeHeader(STAR, argCount);
+    for (let at = 0; at < first.length; at++) this.arg(first[at]!);
     return this;
   }
 
   arg(arg: CommandArg): this {
-    const out = this.#out;
     const length = typeof arg === "string" ? Buffer.byteLength(arg) : arg.length;
-    this.#writeHeader(DOLLAR, length);
-    const at = out.reserve(length);
-    if (typeof arg === "string") out.bytes.write(arg, at);
-    else out.bytes.set(arg, at);
-    out.length += length;
-    return this.#endLine();
+    const at = this.#reserveArgument(length);
+    if (typeof arg === "string") this.#out.bytes.write(arg, at);
+    else this.#out.bytes.set(arg, at);
+    return this;
   }
 
-  range(bytes: Uint8Array, view: DataView, offset: number, length: number): this {
-    this.#writeHeader(DOLLAR, length);
-    this.#append(bytes, view, offset, length);
-    return this.#endLine();
+  range({
+    bytes,
+    view,
+    offset,
+    length,
+  }: Pick<ByteRange, "bytes" | "view" | "offset" | "length">): this {
+    const at = this.#reserveArgument(length);
+    copyBytes(bytes, view, offset, this.#out.bytes, this.#out.view, at, length);
+    return this;
   }
 
   argument(args: Args, index: number): this {
-    return this.range(args.bytes, args.view, args.offset(index), args.length(index));
+    const { bytes, view } = args;
+    return this.range({ bytes, view, offset: args.offset(index), length: args.length(index) });
   }
 
   /** Appends the arguments in `other`, a buffer in which no command was started. */
@@ -101,12 +108,24 @@ export class CommandBuffer {
     return this.#starts[index + 1] ?? this.#out.length;
   }
 
-  #writeHeader(typeByte: number, number: number): void {
+  /** Writes a line with a type and a number, and reserves `moreBytes` after it. */
+  #writeHeader(typeByte: number, number: number, moreBytes = 0): void {
     const out = this.#out;
-    const at = out.reserve(1 + INTEGER_TEXT_BYTES_MAX);
+    const at = out.reserve(3 + INTEGER_TEXT_BYTES_MAX + moreBytes);
     out.bytes[at] = typeByte;
-    out.length = writeInteger(out.bytes, number, at + 1);
-    this.#endLine();
+    const end = writeInteger(out.bytes, number, at + 1);
+    out.view.setUint16(end, LINE_END);
+    out.length = end + 2;
+  }
+
+  /** Appends the framing of an argument, and returns the offset for its bytes. */
+  #reserveArgument(length: number): number {
+    const out = this.#out;
+    this.#writeHeader(DOLLAR, length, length + 2);
+    const at = out.length;
+    out.view.setUint16(at + length, LINE_END);
+    out.length = at + length + 2;
+    return at;
   }
 
   #append(bytes: Uint8Array, view: DataView, offset: number, length: number): void {
@@ -114,13 +133,5 @@ export class CommandBuffer {
     const at = out.reserve(length);
     copyBytes(bytes, view, offset, out.bytes, out.view, at, length);
     out.length += length;
-  }
-
-  #endLine(): this {
-    const out = this.#out;
-    const at = out.reserve(2);
-    out.view.setUint16(at, LINE_END);
-    out.length += 2;
-    return this;
   }
 }

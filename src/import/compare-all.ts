@@ -39,7 +39,7 @@ export async function compareAll(
     for (const database of databases) {
       const counts = { all: 0, different: 0, more: 0 };
       const differs = (key: Buffer, how: string): void => {
-        progress.print(`differs: ${keyText(database, key)}: ${how}`);
+        progress.line.print(`differs: ${keyText(database, key)}: ${how}`);
         isSame = false;
       };
       await withContext(plan, database, progress, async (context) => {
@@ -54,7 +54,7 @@ export async function compareAll(
           async (key, bytes) => {
             const difference = await differenceOf(context, key, bytes, (what) => {
               incomplete.add(keyText(database, key));
-              progress.print(`left behind: ${keyText(database, key)}: ${what}`);
+              progress.line.print(`left behind: ${keyText(database, key)}: ${what}`);
             });
             if (difference !== null) {
               differs(key, difference);
@@ -94,29 +94,22 @@ export async function compareAll(
  * does not copy them.
  */
 export async function reportLibraries(plan: ImportPlan): Promise<void> {
-  const links = [
-    new ServerLink(plan.sourceName, plan.source, 0),
-    new ServerLink("Kvorum", plan.target, 0),
-  ];
-  const retry = { signal: plan.signal, onWait: () => {} };
-  try {
-    const [inSource, inTarget] = await withRetries(retry, () =>
-      Promise.all(links.map(librariesIfListed)),
-    );
-    if (!inSource || !inTarget) {
-      const server = inSource ? "Kvorum" : plan.sourceName;
-      process.stdout.write(`Functions were not compared: ${server} rejects FUNCTION LIST.\n`);
-      return;
-    }
-    for (const name of new Set([...inSource.keys(), ...inTarget.keys()])) {
-      const [left, right] = [inSource.get(name), inTarget.get(name)];
-      if (right !== undefined && left?.equals(right) === true) continue;
-      const holder = left === undefined ? "Kvorum" : plan.sourceName;
-      const how = left && right ? "its code differs" : `only ${holder} has it`;
-      plan.omissions.libraries++;
-      process.stdout.write(`left behind: function library ${name}: ${how}\n`);
-    }
-  } finally {
-    for (const link of links) link.close();
+  using source = new ServerLink(plan.sourceName, plan.source, 0);
+  using target = new ServerLink("Kvorum", plan.target, 0);
+  const [inSource, inTarget] = await withRetries(plan, () =>
+    Promise.all([source, target].map(librariesIfListed)),
+  );
+  if (!inSource || !inTarget) {
+    const server = inSource ? "Kvorum" : plan.sourceName;
+    process.stdout.write(`Functions were not compared: ${server} rejects FUNCTION LIST.\n`);
+    return;
+  }
+  for (const name of new Set([...inSource.keys(), ...inTarget.keys()])) {
+    const [left, right] = [inSource.get(name), inTarget.get(name)];
+    if (right !== undefined && left?.equals(right) === true) continue;
+    const holder = left === undefined ? "Kvorum" : plan.sourceName;
+    const how = left && right ? "its code differs" : `only ${holder} has it`;
+    plan.omissions.libraries++;
+    process.stdout.write(`left behind: function library ${name}: ${how}\n`);
   }
 }

@@ -3,7 +3,7 @@
 import { textOf } from "../resp/reply-reader.ts";
 import { pageSizeFor } from "./copy-key.ts";
 import { expiryOf, isSameExpiry } from "./server-link.ts";
-import { isRejection, withRetries, type ImportContext } from "./context.ts";
+import { rejectionText, withRetries, type ImportContext } from "./context.ts";
 import { valueTypes } from "./value-types.ts";
 import { numberOf } from "../client/replies.ts";
 
@@ -18,13 +18,10 @@ export async function differenceOf(
   bytes: number,
   onLeftBehind: (what: string) => void = () => {},
 ): Promise<string | null> {
+  // A key that cannot be read must neither count as equal nor end the comparison.
   const compare = (): Promise<string | null> =>
     withRetries(context, () => compareOnce(context, key, bytes, onLeftBehind)).catch(
-      (error: unknown) => {
-        // A key that cannot be read must neither count as equal nor end the comparison.
-        if (!isRejection(error)) throw error;
-        return `cannot be compared: ${error.message}`;
-      },
+      (error: unknown) => `cannot be compared: ${rejectionText(error)}`,
     );
   // Compare twice, because the key may have been written or have expired between the reads.
   if ((await compare()) === null) return null;

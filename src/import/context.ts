@@ -8,6 +8,7 @@ import { ServerLink, type LinkAddress } from "./server-link.ts";
 import type { PagedCopy, ValuePage } from "./pages.ts";
 import type { Omissions } from "./summary.ts";
 import { DbError } from "../base/errors.ts";
+import { setMaxListeners } from "node:events";
 import { setTimeout as pause } from "node:timers/promises";
 
 /**
@@ -49,7 +50,7 @@ export interface RetryContext {
   /** Aborted when the import is interrupted. */
   readonly signal: AbortSignal;
   /** Called with the error message before each retry delay. */
-  readonly onWait: (reason: string) => void;
+  readonly onWait?: (reason: string) => void;
 }
 
 /** The connections and callbacks for importing one database. */
@@ -97,10 +98,17 @@ export async function withRetries<T>(context: RetryContext, step: () => Promise<
     } catch (error) {
       const isLate = performance.now() - startedMs > RETRY_MS_MAX;
       if (isLate || !(error instanceof DbError) || !isTransient(error)) throw error;
-      context.onWait(error.message);
+      context.onWait?.(error.message);
       await pause(delayMs, undefined, { signal: context.signal });
     }
   }
+}
+
+/** Returns a controller without a limit on listeners, because each waiting key adds one. */
+export function retryController(): AbortController {
+  const controller = new AbortController();
+  setMaxListeners(0, controller.signal);
+  return controller;
 }
 
 /** Whether an error is transient, so that a retry may succeed. */
@@ -113,6 +121,12 @@ export function isTransient(error: DbError): boolean {
 /** Whether an error affects only one command, and would recur on a retry. */
 export function isRejection(error: unknown): error is DbError {
   return error instanceof DbError && error.code === "REFUSED" && !isTransient(error);
+}
+
+/** For `catch`: returns the message of a rejection, and throws any other error. */
+export function rejectionText(error: unknown): string {
+  if (!isRejection(error)) throw error;
+  return error.message;
 }
 
 /** Whether a database is selected for the import. */
@@ -131,19 +145,14 @@ export async function withContext(
   progress: ImportProgress,
   use: (context: ImportContext) => Promise<void>,
 ): Promise<void> {
-  const source = new ServerLink(plan.sourceName, plan.source, database);
-  const target = new ServerLink("Kvorum", plan.target, database, plan.hasDeferredExpiries);
-  const onWait = (reason: string): void => progress.wait(reason);
+  using source = new ServerLink(plan.sourceName, plan.source, database);
+  using target = new ServerLink("Kvorum", plan.target, database, plan.hasDeferredExpiries);
+  const onWait = (reason: string): void => progress.line.wait(reason);
   const onPage = (key: Buffer, page: ValuePage): void => progress.addPage(key, page);
-  try {
-    await use({ source, target, signal: plan.signal, onWait, onPage, catchUp: plan.catchUp });
-  } finally {
-    source.close();
-    target.close();
-  }
+  await use({ source, target, signal: plan.signal, onWait, onPage, catchUp: plan.catchUp });
 }
 
 /** Formats a key for messages: `"user:1"` or `database 3, "user:1"`. */
-export function keyText(database: number, key: Buffer): string {
+export function keyText(database: number, key: Uint8Array): string {
   return database === 0 ? quoted(key) : `database ${database}, ${quoted(key)}`;
 }

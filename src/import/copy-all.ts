@@ -36,7 +36,7 @@ export async function copyAll(
           const outcome = await copyKey(context, key, bytes, keepsExisting);
           counts[outcome.kind]++;
           if (outcome.kind === "failed") {
-            progress.print(`not copied: ${keyText(database, key)}: ${outcome.reason}`);
+            progress.line.print(`not copied: ${keyText(database, key)}: ${outcome.reason}`);
           }
           progress.add(key, bytes);
         }),

@@ -4,7 +4,7 @@ import { defaultLimits } from "../resp/parser.ts";
 import { textOf } from "../resp/reply-reader.ts";
 import { StagingKey } from "./staging-key.ts";
 import { expiryOf, ServerRejection, type ServerLink } from "./server-link.ts";
-import { isRejection, withRetries, type ImportContext } from "./context.ts";
+import { isRejection, rejectionText, withRetries, type ImportContext } from "./context.ts";
 import { hasNewerLock, NEWER_LOCK, tokenOfPayload } from "./held-lock.ts";
 import { type ValueElement, STRING_PAGE_BYTES, type ValueType } from "./pages.ts";
 import { valueTypes } from "./value-types.ts";
@@ -46,8 +46,7 @@ export async function copyKey(
     });
   } catch (error) {
     // A rejection fails only this key. Other errors, such as a lost server, end the import.
-    if (!isRejection(error)) throw error;
-    return { kind: "failed", reason: error.message };
+    return { kind: "failed", reason: rejectionText(error) };
   }
 }
 

@@ -18,7 +18,7 @@ export interface ImportSize {
 
 /** Counts the processed keys, and displays the progress until {@link end} is called. */
 export class ImportProgress {
-  readonly #line = new StatusLine(() => this.#status());
+  readonly line: StatusLine = new StatusLine(() => this.#status());
   readonly #verb: string;
   readonly #total: ImportSize;
   #keys = 0;
@@ -37,7 +37,7 @@ export class ImportProgress {
     this.#partialBytes.delete(key.toString("latin1"));
     this.#keys++;
     this.#bytes += bytes;
-    this.#line.clearWait();
+    this.line.clearWait();
   }
 
   /** Records a finished page of a value. */
@@ -46,22 +46,12 @@ export class ImportProgress {
     let bytes = this.#partialBytes.get(name) ?? 0;
     for (const element of elements) for (const word of element) bytes += word.length;
     this.#partialBytes.set(name, bytes);
-    this.#line.clearWait();
-  }
-
-  /** Shows why the import is waiting, until the next key or page is finished. */
-  wait(reason: string): void {
-    this.#line.wait(reason);
-  }
-
-  /** Prints a line that is not overwritten. */
-  print(line: string): void {
-    this.#line.print(line);
+    this.line.clearWait();
   }
 
   /** Ends the display. @returns The totals, such as `1,000 keys, 3.0 MiB, in 2 s`. */
   end(): string {
-    return `${keysText(this.#keys)}${this.#sizeText()}, in ${this.#line.end()}`;
+    return `${keysText(this.#keys)}${this.#sizeText()}, in ${this.line.end()}`;
   }
 
   /** From 0 to 1. Bytes count too, because a few large keys may take longer than all others. */
@@ -85,10 +75,10 @@ export class ImportProgress {
 
   #status(): ImportStatus {
     const fraction = this.#fractionDone;
-    const { seconds } = this.#line;
+    const { seconds } = this.line;
     const total = keysText(Math.max(this.#total.keys, this.#keys));
     const details = [`${this.#verb} ${countText(this.#keys)} of ${total}`];
-    details.push(...this.#line.timeLeft(fraction));
+    details.push(...this.line.timeLeft(fraction));
     details.push(...this.#largeKeyText, `${countText(Math.round(this.#keys / seconds))}/s`);
     if (this.#bytes > 0) details.push(bytesText(this.#bytes));
     return { details, fraction };
@@ -100,12 +90,17 @@ export class ImportProgress {
   }
 }
 
-/** Formats a count: `1,234,567`. */
+/** Formats a count: `1,234,567`. The first call of `toLocaleString` would take tens of ms. */
 export function countText(count: number): string {
-  return count.toLocaleString("en-US");
+  return String(count).replaceAll(/\B(?=(\d{3})+$)/g, ",");
+}
+
+/** Formats a count with its noun: `1 shard` or `1,234 shards`. */
+export function counted(count: number, one: string, many: string = `${one}s`): string {
+  return `${countText(count)} ${count === 1 ? one : many}`;
 }
 
 /** Formats a number of keys: `1 key` or `1,234 keys`. */
 export function keysText(count: number): string {
-  return `${countText(count)} ${count === 1 ? "key" : "keys"}`;
+  return counted(count, "key");
 }

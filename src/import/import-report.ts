@@ -28,6 +28,10 @@ export class ImportReport implements RetryContext {
 
   readonly onWait = (reason: string): void => this.line.wait(reason);
 
+  [Symbol.dispose](): void {
+    this.line.end();
+  }
+
   /** Reports data that was not copied, which fails the import. See {@link printOnce} for `kind`. */
   notCopied(what: string, kind: string | null = null): void {
     this.isComplete = false;

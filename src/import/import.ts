@@ -49,21 +49,16 @@ export async function withTakeover(
   copy: (plan: ImportPlan) => Promise<boolean>,
 ): Promise<boolean> {
   if (!plan.deletes || plan.onlyCompares) return copy(plan);
-  const report = new ImportReport(plan.signal);
-  const journal = new ImportJournal(plan, report);
-  try {
-    if ((await journal.peek()) === null) return await copy(plan);
-    await journal.takeOver();
-    await journal.claim();
-    const succeeded = await copy({ ...plan, target: journal.target });
-    // A key that failed still has the earlier import's value, whose expiration time was deferred
-    // (moved far into the future). `finishReplay` restores it.
-    await (succeeded ? journal.remove() : finishReplay(journal, plan, report));
-    return succeeded;
-  } finally {
-    report.line.end();
-    journal.close();
-  }
+  using report = new ImportReport(plan.signal);
+  using journal = new ImportJournal(plan, report);
+  if ((await journal.peek()) === null) return await copy(plan);
+  await journal.takeOver();
+  await journal.claim();
+  const succeeded = await copy({ ...plan, target: journal.target });
+  // A key that failed still has the earlier import's value, whose expiration time was deferred
+  // (moved far into the future). `finishReplay` restores it.
+  await (succeeded ? journal.remove() : finishReplay(journal, plan, report));
+  return succeeded;
 }
 
 /** Returns the number of keys that a server has in the selected databases. */
@@ -90,12 +85,9 @@ export async function requireUsableTarget(
   const keyCount = keysIn(plan, target);
   const seeksExtraKeys = plan.onlyCompares || plan.existing === "replace";
   if (keyCount > 0 && seeksExtraKeys) await requireAllKeys("the target", plan.target);
-  const journal = new ImportJournal(plan, { signal: plan.signal, onWait: () => {} });
-  const findUnfinished = async (): Promise<boolean> =>
-    plan.onlyCompares ? journal.hasPosition() : (await journal.peek()) !== null;
-  const hasUnfinishedImport =
-    target.keys.size > 0 && (await findUnfinished().finally(() => journal.close()));
-  if (plan.onlyCompares) return hasUnfinishedImport;
+  using journal = new ImportJournal(plan, plan);
+  if (plan.onlyCompares) return target.keys.size > 0 && (await journal.hasPosition());
+  const hasUnfinishedImport = target.keys.size > 0 && (await journal.peek()) !== null;
   if (hasUnfinishedImport && !plan.deletes) {
     const choice =
       "use --replace --delete to start over, or run kvorum import --detach to keep the data " +
@@ -139,14 +131,7 @@ export async function transfer(
   if (!plan.onlyCompares) {
     if (!(await copyAll(plan, databases, total))) isComplete = false;
     if (plan.deletes) {
-      // If the source restarted without its data, all keys in Kvorum would be deleted.
-      if ((await runIdOf(plan.source)) !== source.runId) {
-        throw new DbError(
-          "REFUSED",
-          "Redis restarted and may have lost data, so the import stopped instead of deleting " +
-            "keys from Kvorum",
-        );
-      }
+      requireSameRun(await runIdOf(plan.source), source);
       await deleteExtraKeys(plan, [...databases, ...others]);
     }
   }
@@ -161,14 +146,20 @@ export async function transfer(
   return isComplete;
 }
 
+/** If the source has restarted without its data, all keys in Kvorum would be deleted. */
+export function requireSameRun(runId: string, source: ServerSurvey): void {
+  if (runId === source.runId) return;
+  const outcome = "so the import stopped instead of deleting keys from Kvorum";
+  throw new DbError("REFUSED", `Redis restarted and may have lost data, ${outcome}`);
+}
+
 /**
  * Returns true, and prints a warning, if Redis has restarted. It may have lost its keys, and a SCAN
  * cursor does not survive a restart.
  */
 async function reportRestart(plan: ImportPlan, source: ServerSurvey): Promise<boolean> {
   if (source.clusterId !== null) return false;
-  const retry = { signal: plan.signal, onWait: () => {} };
-  if ((await withRetries(retry, () => runIdOf(plan.source))) === source.runId) return false;
+  if ((await withRetries(plan, () => runIdOf(plan.source))) === source.runId) return false;
   process.stdout.write("Redis restarted during this run, so keys may have been missed.\n");
   return true;
 }

@@ -2,20 +2,14 @@
 import { isDeepStrictEqual } from "node:util";
 import { itemsOf } from "../resp/reply-reader.ts";
 import { quoted } from "../terminal/reply-format.ts";
-import { type ImportPlan, isDatabaseSelected, isRejection, withRetries } from "./context.ts";
+import { type ImportPlan, isDatabaseSelected, rejectionText, withRetries } from "./context.ts";
 import { definitionWords } from "./index-definition.ts";
-import { bytesOf, ServerLink, ServerRejection } from "./server-link.ts";
+import { callIfSupported } from "./pages.ts";
+import { bytesOf, ServerLink } from "./server-link.ts";
 
 /** A server without search has no indexes. */
 async function indexNames(link: ServerLink): Promise<Buffer[]> {
-  try {
-    return itemsOf(await link.call("FT._LIST")).map(bytesOf);
-  } catch (error) {
-    const lacksSearch =
-      error instanceof ServerRejection && error.lacksCommand && error.replyCode !== "NOPERM";
-    if (lacksSearch) return [];
-    throw error;
-  }
+  return itemsOf((await callIfSupported(link, "FT._LIST")) ?? undefined).map(bytesOf);
 }
 
 /** Returns why Kvorum does not have the same index afterward, or null if it does. */
@@ -42,28 +36,18 @@ async function copyIndex(
  */
 export async function copyIndexes(plan: ImportPlan): Promise<void> {
   if (!isDatabaseSelected(plan, 0)) return;
-  const source = new ServerLink(plan.sourceName, plan.source, 0);
-  const target = new ServerLink("Kvorum", plan.target, 0);
-  const retry = { signal: plan.signal, onWait: () => {} };
-  try {
-    const names = await withRetries(retry, () => indexNames(source)).catch((error: unknown) => {
-      if (!isRejection(error)) throw error;
-      process.stdout.write(`Search indexes were not checked: ${error.message}\n`);
-      return [];
-    });
-    for (const name of names.toSorted((left, right) => left.compare(right))) {
-      const reason = await withRetries(retry, () => copyIndex(plan, source, target, name)).catch(
-        (error: unknown) => {
-          if (!isRejection(error)) throw error;
-          return error.message;
-        },
-      );
-      if (reason === null) continue;
-      plan.omissions.hasOthers = true;
-      process.stdout.write(`left behind: search index ${quoted(name)}: ${reason}\n`);
-    }
-  } finally {
-    source.close();
-    target.close();
+  using source = new ServerLink(plan.sourceName, plan.source, 0);
+  using target = new ServerLink("Kvorum", plan.target, 0);
+  const names = await withRetries(plan, () => indexNames(source)).catch((error: unknown) => {
+    process.stdout.write(`Search indexes were not checked: ${rejectionText(error)}\n`);
+    return [];
+  });
+  for (const name of names.toSorted((left, right) => left.compare(right))) {
+    const reason = await withRetries(plan, () => copyIndex(plan, source, target, name)).catch(
+      rejectionText,
+    );
+    if (reason === null) continue;
+    plan.omissions.hasOthers = true;
+    process.stdout.write(`left behind: search index ${quoted(name)}: ${reason}\n`);
   }
 }

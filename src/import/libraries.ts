@@ -21,11 +21,6 @@ export async function librariesIfListed(link: ServerLink): Promise<LibrarySource
   );
 }
 
-/** Like {@link librariesIfListed}, but treats an unavailable list as empty. */
-export async function librariesOf(link: ServerLink): Promise<LibrarySources> {
-  return (await librariesIfListed(link)) ?? new Map();
-}
-
 /** Like {@link librariesIfListed}, over a temporary connection that waits for the server. */
 export function librariesAt(
   name: string,
@@ -64,7 +59,7 @@ export async function loadLibrary(
 ): Promise<void> {
   const name = /^#!.*\sname=(\w+)/.exec(code.toString("latin1", 0, 1024))?.[1] ?? "without a name";
   try {
-    const present = (await withRetries(report, () => librariesOf(link))).get(name);
+    const present = (await withRetries(report, () => librariesIfListed(link)))?.get(name);
     if (existing !== "replace" && present?.equals(code) === false) {
       const conflict = `library ${name}: Kvorum has a different library with this name`;
       if (existing === "keep") report.leftBehind(`${conflict}, which was kept`);

@@ -2,7 +2,7 @@
 // EVALSHA. A script from EVAL is otherwise cached by only one node, and only until it restarts.
 import { limits } from "../base/limits/limits.ts";
 import { sha1Hex } from "../lua/sha1.ts";
-import { isRejection, withRetries } from "./context.ts";
+import { rejectionText, withRetries } from "./context.ts";
 import type { ImportReport } from "./import-report.ts";
 import type { ServerLink } from "./server-link.ts";
 
@@ -26,8 +26,7 @@ export class ScriptLoader {
       await withRetries(report, () => link.call("SCRIPT", "LOAD", code));
       this.#freeBytes -= code.length;
     } catch (error) {
-      if (!isRejection(error)) throw error;
-      report.leftBehind(`a cached script: ${error.message}`, "cached script");
+      report.leftBehind(`a cached script: ${rejectionText(error)}`, "cached script");
     }
     this.#digests.add(digest);
   }

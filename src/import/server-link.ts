@@ -107,7 +107,11 @@ export class ServerLink {
 
   /** Sends a pipeline. @throws As {@link call}, for the first command that fails. */
   async sendAll(commands: CommandBuffer): Promise<ReplyValue[]> {
-    const replies = await (await this.pipeline())(commands);
+    return this.requireSuccess(await (await this.pipeline())(commands));
+  }
+
+  /** @throws `ServerRejection` for the first error reply, because later ones follow from it. */
+  requireSuccess<Replies extends readonly ReplyValue[]>(replies: Replies): Replies {
     for (const reply of replies)
       if (reply.kind === "error") throw new ServerRejection(this.name, reply.text);
     return replies;
@@ -132,6 +136,10 @@ export class ServerLink {
   close(): void {
     this.#isClosed = true;
     this.#client?.close();
+  }
+
+  [Symbol.dispose](): void {
+    this.close();
   }
 
   #connect(): Promise<RespClient> {

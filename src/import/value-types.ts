@@ -190,14 +190,8 @@ const documents: PlainType = {
 };
 
 function copiedByPages(type: PlainType): ValueType {
-  const copy = async ({
-    source,
-    target,
-    key,
-    pageSize,
-    staging,
-    endPage,
-  }: PagedCopy): Promise<void> => {
+  const copy = async (job: PagedCopy): Promise<void> => {
+    const { source, target, key, pageSize, staging, endPage } = job;
     let count: number | null = 0;
     for await (const page of type.pages(source, key, pageSize)) {
       if (page.elements.length === 0) continue;

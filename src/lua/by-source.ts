@@ -28,7 +28,7 @@ export class BySource<Value> {
   get(source: Uint8Array, isShared = false): Value | undefined {
     const known = isShared ? this.#shared.get(source) : undefined;
     if (known !== undefined && this.#order.has(known)) return known.value;
-    const entry = this.#find(this.#buckets.get(sampleOf(source)), source);
+    const entry = this.#buckets.get(sampleOf(source))?.find((each) => each.source.equals(source));
     if (isShared && entry !== undefined) this.#shared.set(source, entry);
     return entry?.value;
   }
@@ -50,7 +50,7 @@ export class BySource<Value> {
   delete(source: Uint8Array): void {
     const sample = sampleOf(source);
     const bucket = this.#buckets.get(sample);
-    const kept = this.#find(bucket, source);
+    const kept = bucket?.find((each) => each.source.equals(source));
     if (bucket === undefined || kept === undefined) return;
     if (bucket.length === 1) this.#buckets.delete(sample);
     else bucket.splice(bucket.indexOf(kept), 1);
@@ -69,15 +69,6 @@ export class BySource<Value> {
     this.#buckets.clear();
     this.#order.clear();
     this.bytes = 0;
-  }
-
-  #find(
-    kept: readonly SourceEntry<Value>[] | undefined,
-    source: Uint8Array,
-  ): SourceEntry<Value> | undefined {
-    if (kept === undefined) return undefined;
-    for (const each of kept) if (each.source.equals(source)) return each;
-    return undefined;
   }
 }
 

@@ -12,25 +12,32 @@ const UNCOUNTED_BYTES = 64 * 1024;
 
 /** This much of a string does not count as unfinished, so that errors in a loop do not add up. */
 const SHORT_BYTES = 256 * 1024;
+const INITIAL_BYTES = 1024;
+/** The memory of a finished sink, which the next one takes, because allocating is slow. */
+let spare: Pick<ByteSink, "bytes" | "view"> | null = null;
 
 /**
  * Charges the written bytes to the script's budget. Callbacks can nest these buffers, so they share
  * one limit. It is half of Lua's memory, because passing a string to Lua takes twice its size.
  */
 export class ByteSink {
-  bytes: Buffer = Buffer.allocUnsafe(256);
+  view: DataView;
+  bytes: Buffer;
   length = 0;
   readonly #lua: Lua;
   readonly #state: Pointer;
   #counted = 0;
   #unfinishedBytes = 0;
   /** The length beyond which the buffer must grow or the budget must be charged. */
-  #checkAt = this.bytes.length;
+  #checkAt = INITIAL_BYTES;
 
   /** @param state The state in which an error is raised if the string becomes too long. */
   constructor(lua: Lua, state: Pointer) {
     this.#lua = lua;
     this.#state = state;
+    this.bytes = spare?.bytes ?? Buffer.allocUnsafe(INITIAL_BYTES);
+    this.view = spare?.view ?? viewOf(this.bytes);
+    spare = null;
   }
 
   /** Reserves space for bytes that the caller writes, and returns its offset. */
@@ -54,28 +61,29 @@ export class ByteSink {
       for (let index = 0; index < length; index++) this.bytes[at + index] = source[from + index]!;
   }
 
-  /** Appends a string as one byte per character. */
+  /** Appends a short string as one byte per character. */
   write(text: string): void {
     const at = this.reserve(text.length);
-    this.bytes.write(text, at, "latin1");
+    for (let index = 0; index < text.length; index++)
+      this.bytes[at + index] = text.charCodeAt(index);
   }
 
   /** Appends a number with at most `digits` significant digits, like `%.14g`. */
   writeNumber(value: number, digits: number): void {
-    if (Number.isInteger(value) && Math.abs(value) < 10 ** digits) {
-      this.write(Object.is(value, -0) ? "-0" : String(value));
-      return;
-    }
+    const text = Object.is(value, -0) ? "-0" : String(value);
+    // Up to 15 digits, both formats agree on numbers that they write without an exponent.
+    const isPlain = value === 0 || (Math.abs(value) >= 1e-4 && Math.abs(value) < 1e15);
+    if (isPlain && text.length <= Math.min(digits, 15)) return this.write(text);
     const lua = this.#lua;
     lua.formatNumber(this.#state, value, digits);
     this.append(lua.bytes, lua.textAt, lua.textLength);
   }
 
-  /** Pushes the contents onto Lua's stack as one string. */
+  /** Pushes the contents onto Lua's stack as one string. The sink must not be used afterward. */
   push(state: Pointer): void {
-    this.#lua.pushBytes(state, this.bytes, viewOf(this.bytes), 0, this.length);
+    this.#lua.pushBytes(state, this.bytes, this.view, 0, this.length);
     this.#lua.budget.unfinishedBytes -= this.#unfinishedBytes;
-    this.#unfinishedBytes = 0;
+    if (this.bytes.length === INITIAL_BYTES) spare = { bytes: this.bytes, view: this.view };
   }
 
   #check(): void {
@@ -98,6 +106,7 @@ export class ByteSink {
       const larger = Buffer.allocUnsafe(size);
       larger.set(this.bytes);
       this.bytes = larger;
+      this.view = viewOf(larger);
     }
     this.#checkAt = Math.min(this.bytes.length, this.length + UNCOUNTED_BYTES);
   }

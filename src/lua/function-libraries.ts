@@ -37,8 +37,7 @@ export class FunctionLibraries {
     const { module } = lua;
     const name = libraryName(source);
     if (typeof name !== "string") return name.error;
-    module._lua_settop(state, 0);
-    module._lua_pushcclosure(state, this.#errors.handler, 0);
+    this.#errors.begin(state);
     const body = source.subarray(source.indexOf(0x0a));
     const problem = lua.compile(state, body, this.#chunkName);
     if (problem !== null) return `ERR Error compiling function: ${problem}`;

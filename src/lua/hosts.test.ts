@@ -114,3 +114,11 @@ test("checks a script without running it", () => {
     "ERR Unexpected flag in script shebang: x",
   );
 });
+
+test("a request for more than 2 GiB leaves the memory limit in force", async () => {
+  engine = await loadScriptEngine({ memoryBytesMax: 32 * 1024 * 1024 });
+  const huge = `local a = ('x'):rep(12 * 2^20) return #(${Array(180).fill("a").join("..")})`;
+  expect(run(huge, new FakeScriptHost())).toContain("not enough memory");
+  const large = "local t = {} for i = 1, 100 do t[i] = ('x'):rep(2^20) .. i end return #t";
+  expect(run(large, new FakeScriptHost())).toContain("not enough memory");
+});

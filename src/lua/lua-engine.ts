@@ -96,7 +96,6 @@ export class LuaEngine implements FunctionEngine {
     this.#checks = 0;
     state.calls.host = host;
     this.#task = task;
-    this.#errors.begin();
     state.begin();
     try {
       const status = state.lua.protect(this.#code);
@@ -121,8 +120,7 @@ export class LuaEngine implements FunctionEngine {
 
   #runScript(state: Pointer, call: ScriptCall, reply: ReplyWriter): void {
     const { lua } = this.#state;
-    lua.module._lua_settop(state, 0);
-    lua.module._lua_pushcclosure(state, this.#errors.handler, 0);
+    this.#errors.begin(state);
     const problem = this.#scripts.push(state, call.source, call.isShared);
     if (problem !== null) {
       reply.error(problem);
@@ -136,8 +134,7 @@ export class LuaEngine implements FunctionEngine {
 
   #runFunction(state: Pointer, call: FunctionCall, reply: ReplyWriter): void {
     const { lua } = this.#state;
-    lua.module._lua_settop(state, 0);
-    lua.module._lua_pushcclosure(state, this.#errors.handler, 0);
+    this.#errors.begin(state);
     this.#state.setArgs(state, null);
     const problem = this.#libraries.push(state, call.library, call.name);
     if (problem !== null) {

@@ -19,8 +19,6 @@ interface Runtime {
   };
   __wasm_call_ctors(): void;
   emscripten_stack_init(): void;
-  emscripten_stack_get_current(): Pointer;
-  _emscripten_stack_restore(stack: Pointer): void;
   setThrew(threw: number, value: number): void;
 }
 
@@ -62,17 +60,16 @@ function viewsOf({ memory: { buffer } }: Runtime): Pick<LuaModule, `HEAP${"U8" |
 /** Loads a new instance of the module, with its own memory. */
 export async function loadLuaModule(): Promise<LuaModule> {
   const code = await (compiled ??= WebAssembly.compile(luaCode()));
-  const known = new Map<Pointer, (state: Pointer, data: Pointer) => void>();
+  const known: ((state: Pointer, data: Pointer) => void)[] = [];
   const services: Record<string, unknown> = {
     // This implements `setjmp`, and so every protected call of Lua.
     invoke_vii(pointer: Pointer, state: Pointer, data: Pointer): void {
-      let run = known.get(pointer);
-      if (run === undefined) known.set(pointer, (run = table.get(pointer)));
-      const stack = runtime.emscripten_stack_get_current();
+      const run = (known[pointer] ??= table.get(pointer));
+      const stack = module._emscripten_stack_get_current();
       try {
         run(state, data);
       } catch (error) {
-        runtime._emscripten_stack_restore(stack);
+        module.__emscripten_stack_restore(stack);
         if (error !== JUMP) throw error;
         runtime.setThrew(1, 0);
       }

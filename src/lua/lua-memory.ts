@@ -258,13 +258,16 @@ export class LuaMemory {
     }
   }
 
-  /** Calls `visit` for each index and value in a table's array part. */
-  eachItem(table: Pointer, visit: (key: number, value: Pointer) => void): void {
-    const size = this.module.HEAPU32[(table + TABLE_SIZE) >> 2]!;
-    const from = this.module.HEAPU32[(table + TABLE_ITEMS) >> 2]!;
-    for (let index = 0; index < size; index++) {
-      const at = from + index * VALUE_BYTES;
-      if (this.type(at) !== LuaType.nil) visit(index + 1, at);
+  /** Returns a table's number of values, and its highest key, or -1 unless all are indexes. */
+  shapeOf(table: Pointer): { count: number; highest: number } {
+    let [count, highest] = [0, 0];
+    for (let slot = this.nextSlot(table, 0); slot >= 0; slot = this.nextSlot(table, slot + 1)) {
+      count++;
+      const key = this.keyAt(table, slot);
+      const index = key === 0 ? slot + 1 : this.type(key) === LuaType.number ? this.number(key) : 0;
+      const isIndex = highest >= 0 && Number.isInteger(index) && index > 0;
+      highest = isIndex ? Math.max(highest, index) : -1;
     }
+    return { count, highest };
   }
 }

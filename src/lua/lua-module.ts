@@ -23,6 +23,8 @@ export interface LuaModule {
    * Returns the C function at a pointer. Call it from within another C function on the same state.
    */
   functionAt(pointer: Pointer): (state: Pointer) => number;
+  _emscripten_stack_get_current(): Pointer;
+  __emscripten_stack_restore(stack: Pointer): void;
   _malloc(bytes: number): Pointer;
   _realloc(block: Pointer, bytes: number): Pointer;
   _free(block: Pointer): void;

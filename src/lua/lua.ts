@@ -30,6 +30,15 @@ const SOURCE_CHUNK_BYTES = 16 * 1024;
 export const COMPILED_CHUNK = 27;
 /** The allocator's overhead per block. */
 const BLOCK_OVERHEAD_BYTES = 8;
+/** Freed blocks of up to this size are kept for reuse, which saves two calls into the module. */
+const SPARE_BYTES_MAX = 260;
+/** They are kept only in this much of the heap, so that they cannot fragment the rest. */
+const SPARE_AREA_BYTES = 2 * 1024 * 1024;
+
+/** The blocks of class N have 8 N + 4 bytes, which is how `malloc` rounds sizes too. */
+function sizeClassOf(bytes: number): number {
+  return (bytes + 3) >>> 3;
+}
 
 /** A Lua state. Views of `module.HEAPU8` are valid only until the next call that may allocate. */
 export class Lua extends LuaMemory {
@@ -51,34 +60,29 @@ export class Lua extends LuaMemory {
   readonly bytesMax: number;
   readonly #scratch: Pointer;
   readonly #length: Pointer;
-  /**
-   * A second state that wraps each call of `protect`. Its call returns normally even after a
-   * JavaScript exception, which resets the C stack.
-   */
-  readonly #outer: Pointer;
-  readonly #outerCode: Pointer;
+  /** The C stack pointer outside of all calls. */
+  readonly #stack: Pointer;
   readonly #sourceReader: Pointer;
   /** The part of the source that the compiler has not read yet. */
   #sourceAt: Pointer = 0;
   #sourceLeft = 0;
-  #inner: Pointer = 0;
-  #status = 0;
-  #escaped: Error | null = null;
   #image: Uint8Array | null = null;
   #imageUsedBytes = 0;
   /** The highest end address of any block that was allocated. */
   #blocksEnd = 0;
+  /** The first spare block of each size class. Each block starts with the address of the next. */
+  readonly #spares = new Int32Array(sizeClassOf(SPARE_BYTES_MAX) + 1);
+  #sparesEnd: Pointer = 0;
 
   constructor(module: LuaModule, bytesMax: number) {
     super(module);
     this.bytesMax = bytesMax;
     this.#scratch = module._malloc(SCRATCH_BYTES);
     this.#length = module._malloc(8);
+    this.#stack = module._emscripten_stack_get_current();
     const allocator = module.addFunction(this.#allocate, "iiiii");
     this.state = module._lua_newstate(allocator, 0);
-    this.#outer = module._lua_newstate(allocator, 0);
-    invariant(this.state !== 0 && this.#outer !== 0, "there is memory for an empty Lua state");
-    this.#outerCode = this.code(this.#runInner.bind(this));
+    invariant(this.state !== 0, "there is memory for an empty Lua state");
     const read = (_state: Pointer, _data: number, size: Pointer): Pointer => this.#readSource(size);
     this.#sourceReader = module.addFunction(read, "iiii");
     this.#checkLayout();
@@ -97,6 +101,7 @@ export class Lua extends LuaMemory {
     }
     this.#image = bytes.slice(0, end);
     this.#imageUsedBytes = this.usedBytes;
+    this.#sparesEnd = this.#blocksEnd + SPARE_AREA_BYTES;
   }
 
   /** Restores the memory to the image from `saveImage`, regardless of what has happened since. */
@@ -109,6 +114,9 @@ export class Lua extends LuaMemory {
     bytes.fill(0, this.#image.length, this.#blocksEnd + SCRATCH_BYTES);
     this.#blocksEnd = this.#image.length;
     this.usedBytes = this.#imageUsedBytes;
+    this.#spares.fill(0);
+    // An exception from JavaScript does not unwind the C stack.
+    this.module.__emscripten_stack_restore(this.#stack);
   }
 
   /**
@@ -118,26 +126,7 @@ export class Lua extends LuaMemory {
    * @throws Any JavaScript exception from the function. The state is then unusable until `restore`.
    */
   protect(code: Pointer): number {
-    this.#inner = code;
-    const status = this.module._lua_cpcall(this.#outer, this.#outerCode, 0);
-    invariant(status === 0, "the call in the outer state never fails");
-    const escaped = this.#escaped;
-    this.#escaped = null;
-    if (escaped !== null) throw escaped;
-    return this.#status;
-  }
-
-  /**
-   * Runs the function that was passed to `protect`, and saves any JavaScript exception. It must
-   * return normally, because otherwise the C stack would not be unwound.
-   */
-  #runInner(): number {
-    try {
-      this.#status = this.module._lua_cpcall(this.state, this.#inner, 0);
-    } catch (error) {
-      this.#escaped = error instanceof Error ? error : new Error(String(error));
-    }
-    return 0;
+    return this.module._lua_cpcall(this.state, code, 0);
   }
 
   /** Returns a C function pointer for `run`, for use with `lua_pushcclosure` and `protect`. */
@@ -322,14 +311,21 @@ export class Lua extends LuaMemory {
     const { module } = this;
     if (after === 0) {
       if (block === 0) return 0;
-      module._free(block);
+      if (before <= SPARE_BYTES_MAX && block < this.#sparesEnd) {
+        module.HEAPU32[block >> 2] = this.#spares[sizeClassOf(before)]!;
+        this.#spares[sizeClassOf(before)] = block;
+      } else module._free(block);
       this.usedBytes -= before + BLOCK_OVERHEAD_BYTES;
       return 0;
     }
     const growth = after - before + (block === 0 ? BLOCK_OVERHEAD_BYTES : 0);
-    if (growth > 0 && this.usedBytes + growth > this.bytesMax) return 0;
+    // A size of 2 GiB or more arrives as a negative number.
+    if (after < 0 || (growth > 0 && this.usedBytes + growth > this.bytesMax)) return 0;
     if (after >= LARGE_BLOCK_BYTES && growth > 0) this.onLargeBlock(after);
-    const moved = module._realloc(block, after);
+    const sizeClass = sizeClassOf(after);
+    let moved = block === 0 && after <= SPARE_BYTES_MAX ? this.#spares[sizeClass]! : 0;
+    if (moved !== 0) this.#spares[sizeClass] = module.HEAPU32[moved >> 2]!;
+    else moved = module._realloc(block, sizeClass * 8 + 4);
     if (moved === 0) return 0;
     this.usedBytes += growth;
     this.#blocksEnd = Math.max(this.#blocksEnd, moved + after);

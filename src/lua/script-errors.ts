@@ -1,7 +1,7 @@
 // Records the source position of a script's uncaught error, and formats the error for the client.
 import { LuaType } from "./lua-memory.ts";
 import type { Pointer } from "./lua-module.ts";
-import type { Lua } from "./lua.ts";
+import { type Lua, REGISTRY } from "./lua.ts";
 
 // The size and field offsets of the `lua_Debug` record that `lua_getinfo` fills.
 const RECORD_BYTES = 128;
@@ -13,10 +13,8 @@ const IN_C = 0x43;
 
 /** Tracks the error of one script at a time. */
 export class ScriptErrors {
-  /**
-   * The message handler for `lua_pcall`. It runs at the point where an uncaught error is raised.
-   */
-  readonly handler: Pointer;
+  /** A reference to the message handler, which runs where an uncaught error is raised. */
+  readonly #handler: number;
   readonly #lua: Lua;
   readonly #record: Pointer;
   readonly #fields: Pointer;
@@ -29,12 +27,16 @@ export class ScriptErrors {
     this.#record = lua.module._malloc(RECORD_BYTES);
     this.#fields = lua.allocateCString("Sl");
     this.#errorField = lua.internName("err");
-    this.handler = lua.code((state) => this.#recordPosition(state));
+    const handler = lua.code((state) => this.#recordPosition(state));
+    lua.module._lua_pushcclosure(lua.state, handler, 0);
+    this.#handler = lua.module._luaL_ref(lua.state, REGISTRY);
   }
 
-  /** Clears the position of the previous error. */
-  begin(): void {
+  /** Forgets the last error, and leaves only the message handler for `lua_pcall` on the stack. */
+  begin(state: Pointer): void {
     this.#position = "";
+    this.#lua.module._lua_settop(state, 0);
+    this.#lua.module._lua_rawgeti(state, REGISTRY, this.#handler);
   }
 
   /**

@@ -175,9 +175,10 @@ export class ScriptState {
     module._luaopen_base(state);
     module._luaopen_table(state);
     module._luaopen_string(state);
+    module._lua_getfield(state, -1, lua.cText("format"));
+    lua.format = module._luaL_ref(state, REGISTRY);
     module._luaopen_math(state);
     module._lua_settop(state, 0);
-    lua.format = this.#referenceTo(state, "string", "format");
     const problem = lua.compile(state, Buffer.from(PRELUDE), lua.allocateCString("=kvorum"));
     invariant(problem === null, "the prelude compiles");
     this.#pushFunctions(state);
@@ -239,16 +240,6 @@ export class ScriptState {
     const run = module.functionAt(module._lua_tocfunction(state, -1));
     module._lua_settop(state, -3);
     return run;
-  }
-
-  /** Returns a registry reference to a built-in function of Lua. */
-  #referenceTo(state: Pointer, library: string, name: string): number {
-    const { module } = this.lua;
-    module._lua_getfield(state, GLOBALS, this.lua.cText(library));
-    module._lua_getfield(state, -1, this.lua.cText(name));
-    const kept = module._luaL_ref(state, REGISTRY);
-    module._lua_settop(state, -2);
-    return kept;
   }
 
   /**

@@ -40,7 +40,7 @@ export interface Connection {
   /**
    * Sends as many of the first `length` bytes as the operating system accepts immediately, and
    * returns their number. The caller may reuse the buffer, and sends the rest with `write`. Returns
-   * 0 if earlier data is still queued or direct writes are not supported.
+   * 0 if earlier data is still queued. Without direct writes, it may queue a bounded copy instead.
    */
   writeNow(bytes: Uint8Array, length: number): number;
   /** Stops calls to `onData` until `resume`. Data in flight may still cause one more call. */

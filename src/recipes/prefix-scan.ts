@@ -77,26 +77,17 @@ async function* scanSteps(
   action: PrefixAction,
   from: string,
 ): AsyncGenerator<PrefixProgress, void, undefined> {
-  const pattern = patternOf(prefix);
+  const count = `${limits.prefixStepKeys}`;
+  const options = [...COMPLETE_SCAN, "MATCH", patternOf(prefix), "COUNT", count];
   const markers = new Markers(sendAll, database, prefix, action);
   let [keys, bytes] = [0, 0];
   for (let cursor: string | null = from; cursor !== null;) {
-    const scan: PrefixCommand = [
-      "SCAN",
-      cursor,
-      ...COMPLETE_SCAN,
-      "MATCH",
-      pattern,
-      "COUNT",
-      `${limits.prefixStepKeys}`,
-    ];
-    const [page] = await sendAll([scan]);
+    const [page] = await sendAll([["SCAN", cursor, ...options]]);
     const [next, found] = page as readonly [Buffer, readonly Buffer[]];
     // Send one command per key, because many long keys could exceed the size limit of a command.
     const commands = found.map((key) => commandFor(action, key));
-    for (const reply of commands.length === 0
-      ? []
-      : await markers.sendStep(commands, from === "0")) {
+    const replies = commands.length === 0 ? [] : await markers.sendStep(commands, from === "0");
+    for (const reply of replies) {
       // The reply is 0 or null for a key that was deleted after the scan.
       const amount = Number(reply);
       if (amount > 0) keys++;

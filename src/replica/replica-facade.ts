@@ -383,10 +383,10 @@ export abstract class ReplicaFacade {
 
   /** Whether a serving leader's next iteration will log and apply the whole open batch. */
   canWriteOpenBatch(addedBytes: number): boolean {
-    const { operations, options, persister, slotGate, raft } = this;
+    const { operations, options, slotGate, raft } = this;
     const { open, isOneBatch } = operations;
     if (!isOneBatch || open.scripts > 0 || open.isLong) return false;
-    if (options.relaxedSync && !persister.isIdle) return false;
+    if (options.relaxedSync && raft.durable.writesInFlight > 0) return false;
     if (open.count === 0) return slotGate.isOpen;
     if (this.throttle.isOn || this.splitGate.isActive) return false;
     if (!this.proposer.budget.admitsAll(open, this.applier)) return false;

@@ -213,7 +213,7 @@ export class Replica extends ReplicaFacade {
   /** No WAL write, open batch or proposal is pending, so iterations can skip this replica. */
   get isSettled(): boolean {
     const { open, proposed } = this.operations;
-    return this.persister.isIdle && open.count === 0 && proposed.first === null;
+    return this.raft.durable.writesInFlight === 0 && open.count === 0 && proposed.first === null;
   }
 
   /** Whether nothing is in flight or due, other than Raft's heartbeats. */

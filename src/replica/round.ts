@@ -26,6 +26,9 @@ const LAZY_FRAME_BYTES = 256 * 1024;
 const LAZY_FLUSH_MS = 5;
 /** The largest frame that the event loop writes synchronously. Larger ones take too long. */
 const BLOCKING_WRITE_BYTES_MAX = 256 * 1024;
+/** The limits on the further passes of an iteration, during which no socket is read. */
+const PIPELINES_MS_MAX = 4;
+const PIPELINE_PASSES_MAX = 64;
 
 /** What a {@link Round} needs from its construction on. */
 export interface RoundDeps extends TickerDeps {
@@ -50,8 +53,8 @@ export interface RoundParticipants extends Omit<WalListener, "onDurable"> {
   readonly senders: readonly { flush(): void }[];
   /** Lets clients that are waiting for an entry to be applied try again. */
   wakeClients(): void;
-  /** Sends the replies that have been written. */
-  flushReplies(): void;
+  /** Sends the written replies. Returns true if it has kept some, as in `ReplyBatcher.flush`. */
+  flushReplies(mayKeep: boolean): boolean;
 }
 
 /** Schedules and runs the iterations of all replicas of a node. */
@@ -204,10 +207,21 @@ export class Round {
       node.wakeClients();
       // With relaxed sync, writes that the woken clients have just submitted can complete
       // immediately.
-      if (this.#isScheduled && this.#wal.options.sync !== "always") this.#pass(node);
-      node.flushReplies();
+      const isRelaxed = this.#wal.options.sync !== "always";
+      if (this.#isScheduled && isRelaxed) this.#pass(node);
+      if (node.flushReplies(isRelaxed)) this.#continuePipelines(node);
     }
     this.#deactivateSettled();
+  }
+
+  /** Serves pipelines of commands such as `BLPOP`, without a socket write for each reply. */
+  #continuePipelines(node: RoundParticipants): void {
+    const endMs = this.#clock.monotonicMs() + PIPELINES_MS_MAX;
+    let left = PIPELINE_PASSES_MAX;
+    do {
+      this.#pass(node);
+      node.wakeClients();
+    } while (node.flushReplies(--left > 0 && this.#clock.monotonicMs() < endMs));
   }
 
   /** Collects the records of all active replicas, writes them to the WAL, and applies entries. */

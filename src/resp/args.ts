@@ -46,8 +46,8 @@ export class Args {
     this.view = view;
   }
 
-  /** Returns a copy of the arguments that has its own memory, and can therefore be retained. */
-  copy(): Args {
+  /** Returns a copy that can be retained. A brief one is faster, but may pin Node.js's pool. */
+  copy(isBrief = false): Args {
     const { count, offsets, lengths } = this;
     let [from, end] = [Infinity, 0];
     for (let index = 0; index < count; index++) {
@@ -57,7 +57,8 @@ export class Args {
     const copy = new Args(count);
     copy.count = count;
     // `slice` would not work here, because on a Buffer it returns a view.
-    copy.bytes = new Uint8Array(this.bytes.subarray(from, end));
+    const range = this.bytes.subarray(from, end);
+    copy.bytes = isBrief ? Buffer.from(range) : new Uint8Array(range);
     copy.view = new DataView(copy.bytes.buffer, copy.bytes.byteOffset, copy.bytes.byteLength);
     copy.lengths.set(lengths.subarray(0, count));
     for (let index = 0; index < count; index++) copy.offsets[index] = offsets[index]! - from;

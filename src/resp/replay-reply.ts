@@ -2,6 +2,7 @@
 import { viewOf } from "../base/bytes.ts";
 import type { ReplyWriter } from "./reply-writer.ts";
 import { ReplyReader, type ReplyValue } from "./reply-reader.ts";
+import { SharedBulk } from "./shared-bulk.ts";
 
 /**
  * Writes a stored reply to `reply`, converting it if the protocol versions differ.
@@ -10,59 +11,27 @@ import { ReplyReader, type ReplyValue } from "./reply-reader.ts";
  *   maps and arrays or doubles and strings, are not restored.
  */
 export function replayReply(bytes: Uint8Array, protocol: number, reply: ReplyWriter): void {
-  if (protocol === reply.protocol) {
-    reply.raw(bytes);
-    return;
-  }
+  if (protocol === reply.protocol) reply.raw(bytes);
+  else convertReplies(bytes, reply);
+}
+
+/** Parses RESP bytes, and writes their replies element by element. */
+export function convertReplies(bytes: Uint8Array, reply: ReplyWriter): void {
   const reader = new ReplyReader();
   reader.push(Buffer.from(bytes));
-  for (let value = reader.next(); value !== null; value = reader.next()) write(value, reply);
+  for (let value = reader.next(); value !== null; value = reader.next()) writeReply(value, reply);
 }
 
-function write(value: ReplyValue, reply: ReplyWriter): void {
-  switch (value.kind) {
-    case "simple":
-      reply.simple(value.text);
-      return;
-    case "error":
-      reply.error(value.text);
-      return;
-    case "integer":
-      reply.integerText(value.text);
-      return;
-    case "double":
-      reply.double(value.text);
-      return;
-    case "number":
-      reply.bulkText(value.text);
-      return;
-    case "boolean":
-      reply.boolean(value.value);
-      return;
-    case "nil":
-      reply.nil();
-      return;
-    case "bulk":
-    case "verbatim":
-      reply.bulk(value.bytes, viewOf(value.bytes), 0, value.bytes.length);
-      return;
-    case "array":
-    case "set":
-    case "push":
-    case "map":
-      writeAggregateHeader(value.kind, value.items.length, reply);
-      for (const item of value.items) write(item, reply);
-      return;
-    default:
-      value satisfies never;
-  }
-}
-
-function writeAggregateHeader(
-  kind: "array" | "set" | "push" | "map",
-  items: number,
-  reply: ReplyWriter,
-): void {
-  if (kind === "map") reply.map(items / 2);
-  else reply[kind](items);
+/** Writes a parsed reply, or an element of one. */
+export function writeReply(value: ReplyValue, reply: ReplyWriter): void {
+  if (value instanceof SharedBulk) reply.bulk(value.input, value.view, value.start, value.length);
+  else if ("items" in value) {
+    reply[value.kind](value.items.length / (value.kind === "map" ? 2 : 1));
+    for (const item of value.items) writeReply(item, reply);
+  } else if ("bytes" in value) reply.bulk(value.bytes, viewOf(value.bytes), 0, value.bytes.length);
+  else if (value.kind === "nil") reply.nil();
+  else if (value.kind === "boolean") reply.boolean(value.value);
+  else if (value.kind === "integer") reply.integerText(value.text);
+  else if (value.kind === "number") (reply.bigNumber ?? reply.bulkText).call(reply, value.text);
+  else reply[value.kind](value.text);
 }

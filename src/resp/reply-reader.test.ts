@@ -3,8 +3,9 @@ import * as fc from "fast-check";
 import { describe, expect, test } from "vitest";
 import { DbError } from "../base/errors.ts";
 import { corrupt } from "../base/testing/corrupt.ts";
-import { formatReply } from "../terminal/reply-format.ts";
+import { printedParts } from "../terminal/reply-format.ts";
 import { ReplyReader, type ReplyValue } from "./reply-reader.ts";
+import { valueFrom } from "./values.ts";
 import { propertyRuns } from "../../test/support/scale.ts";
 
 function readAll(text: string | Buffer): ReplyValue[] {
@@ -70,6 +71,28 @@ describe("ReplyReader", () => {
       expect(() => readAll(bytes)).toThrow("Check that it is a Redis-compatible server");
     },
   );
+
+  test.each([false, true])("nextValue(%s) agrees with valueFrom for any split", (asBytes) => {
+    const bytes = Buffer.from(
+      "*4\r\n$2\r\n\xc3\xa9\r\n$1\r\n\xff\r\n$3\r\n\xef\xbf\xbd\r\n" +
+        "%1\r\n+007\r\n*2\r\n:0\r\n$-1\r\n" +
+        ":999999999\r\n:1234567890\r\n:-1\r\n:9007199254740993\r\n" +
+        "+12\r\n-ERR x\r\n*0\r\n*-1\r\n#t\r\n" +
+        "|1\r\n+a\r\n:3\r\n,1.5\r\n=5\r\ntxt:a\r\n$0\r\n\r\n",
+      "latin1",
+    );
+    const expected = readAll(bytes).map((reply) => valueFrom(reply, asBytes));
+    expect(expected).toHaveLength(13);
+    for (let size = 1; size <= bytes.length; size++) {
+      const reader = new ReplyReader();
+      const values = [];
+      for (let at = 0; at < bytes.length; at += size) {
+        reader.push(bytes.subarray(at, at + size));
+        for (let value; (value = reader.nextValue(asBytes)) !== undefined;) values.push(value);
+      }
+      expect(values).toEqual(expected);
+    }
+  });
 
   test("returns the same replies however the input is split", async () => {
     const bytes = Buffer.from(
@@ -161,7 +184,7 @@ test("parses or rejects corrupt replies the same way for any chunk size", async 
   expect(read).toBeGreaterThan(3 * refused);
 });
 
-describe("formatReply matches the output of redis-cli", () => {
+describe("a printed reply matches the output of redis-cli", () => {
   test.each([
     { bytes: "+OK\r\n", shown: "OK" },
     { bytes: "-ERR no\r\n", shown: "(error) ERR no" },
@@ -192,6 +215,18 @@ describe("formatReply matches the output of redis-cli", () => {
       shown: " 1) x\n 2) x\n 3) x\n 4) x\n 5) x\n 6) x\n 7) x\n 8) x\n 9) x\n10) x",
     },
   ])("$shown", ({ bytes, shown }) => {
-    expect(formatReply(readAll(bytes)[0]!)).toBe(shown);
+    const parts = [...printedParts([], readAll(bytes)[0]!, false)];
+    expect(parts.map((part) => Buffer.from(part as Uint8Array)).join("")).toBe(`${shown}\n`);
   });
+});
+
+test("a long string shares the input only if it fills most of it", () => {
+  const value = Buffer.alloc(100_000, "v");
+  const reply = Buffer.concat([Buffer.from(`$${value.length}\r\n`), value, Buffer.from("\r\n")]);
+  for (const count of [1, 2]) {
+    const [reader, input] = [new ReplyReader(), Buffer.concat(Array(count).fill(reply))];
+    reader.push(input);
+    const { bytes } = reader.next() as { bytes: Buffer };
+    expect([bytes.equals(value), bytes.buffer === input.buffer]).toEqual([true, count === 1]);
+  }
 });

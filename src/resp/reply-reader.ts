@@ -1,6 +1,9 @@
 // Parses a stream of RESP2 or RESP3 replies, which may arrive in arbitrary chunks, into values. It
-// is used by tools and by the HTTP API.
+// is used by the library, by tools and by the HTTP API.
+import { viewOf } from "../base/bytes.ts";
 import { DbError } from "../base/errors.ts";
+import { EncodedReply, SharedBulk } from "./shared-bulk.ts";
+import { type ReplyOrError, textOrBytes, valueFrom } from "./values.ts";
 
 /** A parsed reply. */
 export type ReplyValue =
@@ -30,10 +33,14 @@ type AggregateKind = "array" | "set" | "push" | "map";
 interface OpenAggregate {
   /** Null for RESP3 attributes, which are parsed and discarded. */
   readonly kind: AggregateKind | null;
-  readonly items: ReplyValue[];
+  readonly items: Parsed[];
   left: number;
 }
 
+/** A reply as `next` or as `nextValue` returns it. */
+type Parsed = ReplyValue | ReplyOrError;
+
+const BEGUN = Symbol("the start of an aggregate");
 const NIL: ReplyValue = { kind: "nil" };
 const EMPTY = Buffer.alloc(0);
 const CR = 0x0d;
@@ -42,12 +49,16 @@ const LF = 0x0a;
 const LINE_BYTES_MAX = 1024 * 1024;
 /** Up to this length, a loop is faster than `indexOf`. */
 const SHORT_LINE = 24;
+const COPIED_BYTES_MAX = 64 * 1024;
 const DEPTH_MAX = 1024;
 const COUNT_MAX = 2 ** 31;
 
 /** An incremental parser for replies. Add input with `push`, and read replies with `next`. */
 export class ReplyReader {
+  /** Whether `next` returns each bulk string as a {@link SharedBulk} instead of copying it. */
+  sharesInput = false;
   #buffer: Buffer = EMPTY;
+  #view: DataView | null = null;
   /** The chunks that have arrived after `#buffer`. */
   #more: Buffer[] = [];
   #moreBytes = 0;
@@ -56,10 +67,17 @@ export class ReplyReader {
   #neededBytes = 0;
   readonly #stack: OpenAggregate[] = [];
   readonly #allowsLongLines: boolean;
+  /** The argument of `nextValue`, or null in `next`. */
+  #asBytes: boolean | null = null;
 
   /** @param allowsLongLines Accepts status and error replies of any length. */
   constructor(allowsLongLines: boolean = false) {
     this.#allowsLongLines = allowsLongLines;
+  }
+
+  /** Whether the reply that `next` has just returned was the end of the input. */
+  get isEmpty(): boolean {
+    return this.#at === this.#buffer.length;
   }
 
   /** Adds input. The buffer is retained, so it must not be modified. */
@@ -75,55 +93,76 @@ export class ReplyReader {
    * @throws DbError `BAD_REPLY` if the input is not valid RESP. The stream is then unusable.
    */
   next(): ReplyValue | null {
-    if (this.#buffer.length - this.#at + this.#moreBytes < this.#neededBytes) return null;
+    return (this.#read(null) as ReplyValue | undefined) ?? null;
+  }
+
+  /** A faster `valueFrom(next(), asBytes)`. If it returns undefined, repeat it after `push`. */
+  nextValue(asBytes: boolean): ReplyOrError | undefined {
+    return this.#read(asBytes) as ReplyOrError | undefined;
+  }
+
+  #read(asBytes: boolean | null): Parsed | undefined {
+    if (this.#buffer.length - this.#at + this.#moreBytes < this.#neededBytes) return undefined;
     this.#join();
+    if (this.isEmpty) return undefined;
+    this.#asBytes = asBytes;
+    this.#neededBytes = 0;
     for (;;) {
       const value = this.#element();
-      if (value === null) return null;
-      if (value === undefined) continue;
-      const whole = this.#addToAggregate(value);
-      if (whole !== null) return whole;
+      if (value === undefined) return undefined;
+      const whole = value === BEGUN ? undefined : this.#addToAggregate(value);
+      if (whole !== undefined) return whole;
     }
+  }
+
+  #convert(reply: ReplyValue): Parsed {
+    return this.#asBytes === null ? reply : valueFrom(reply, this.#asBytes);
   }
 
   #join(): void {
     if (this.#more.length === 0) return;
     if (this.#more.length === 1 && this.#at === this.#buffer.length) this.#buffer = this.#more[0]!;
     else this.#buffer = Buffer.concat([this.#buffer.subarray(this.#at), ...this.#more]);
+    this.#view = null;
     this.#at = 0;
     this.#more = [];
     this.#moreBytes = 0;
   }
 
-  /**
-   * Parses the next element. Returns its value, undefined if it starts a nonempty aggregate, or
-   * null if more input is needed.
-   */
-  #element(): ReplyValue | null | undefined {
-    const end = this.#lineEnd();
-    if (end < 0) return null;
-    const type = String.fromCharCode(this.#buffer[this.#at]!);
-    const line = this.#line(this.#at + 1, end);
-    const after = end + 2;
-    if (type === "$" || type === "=" || type === "!") return this.#blob(type, line, after);
-    this.#at = after;
+  /** Parses the next element. Returns undefined if more input is needed. */
+  #element(): Parsed | typeof BEGUN | undefined {
+    const buffer = this.#buffer;
+    const from = this.#at + 1;
+    // Most lines are short numbers, which are decoded without a call into C++.
+    let [end, number] = [from, 0];
+    for (const last = Math.min(from + 9, buffer.length - 2); end < last; end++) {
+      const digit = buffer[end]! - 0x30;
+      if (digit < 0 || digit > 9 || (number === 0 && end > from)) break;
+      number = number * 10 + digit;
+    }
+    const isNumber = end > from && buffer[end] === CR && buffer[end + 1] === LF;
+    if (!isNumber && (end = this.#lineEnd()) < 0) return undefined;
+    const line = isNumber ? number : buffer.toString(undefined, from, end);
+    const type = String.fromCharCode(buffer[from - 1]!);
+    if (type === "$" || type === "=" || type === "!" || (type === "@" && this.sharesInput))
+      return this.#blob(type, line, end + 2);
+    this.#at = end + 2;
     switch (type) {
-      case "+":
-        return { kind: "simple", text: line };
-      case "-":
-        return { kind: "error", text: line };
-      case ":":
-        return { kind: "integer", text: line };
-      case ",":
-        return { kind: "double", text: line };
-      case "(":
-        return { kind: "number", text: line };
-      case "#":
-        return { kind: "boolean", value: line === "t" };
-      case "_":
-        return NIL;
       case "*":
         return this.#begin("array", line, 1);
+      case "+":
+      case "-":
+        return this.#convert({ kind: type === "+" ? "simple" : "error", text: String(line) });
+      case ":":
+        if (isNumber && this.#asBytes !== null) return number;
+        return this.#convert({ kind: "integer", text: String(line) });
+      case ",":
+      case "(":
+        return this.#convert({ kind: type === "," ? "double" : "number", text: String(line) });
+      case "#":
+        return this.#convert({ kind: "boolean", value: line === "t" });
+      case "_":
+        return this.#convert(NIL);
       case "~":
         return this.#begin("set", line, 1);
       case ">":
@@ -137,71 +176,64 @@ export class ReplyReader {
     }
   }
 
-  /** Decodes a line. Most lines are short numbers, which are decoded without a call into C++. */
-  #line(from: number, end: number): string {
-    const buffer = this.#buffer;
-    let number = 0;
-    for (let at = from; at < end; at++) {
-      const digit = buffer[at]! - 0x30;
-      if (
-        digit < 0 ||
-        digit > 9 ||
-        end - from > 6 ||
-        (digit === 0 && at === from && end > from + 1)
-      ) {
-        return buffer.toString("utf8", from, end);
-      }
-      number = number * 10 + digit;
-    }
-    return end === from ? "" : String(number);
-  }
-
-  #blob(type: string, line: string, from: number): ReplyValue | null {
+  #blob(type: string, line: string | number, from: number): Parsed | undefined {
     const length = countOf(line);
     if (length < 0) {
       this.#at = from;
-      return NIL;
+      return this.#convert(NIL);
     }
-    const end = from + length;
-    if (this.#buffer.length < end + 2) {
+    const [buffer, end] = [this.#buffer, from + length];
+    if (buffer.length < end + 2) {
       this.#neededBytes = end + 2 - this.#at;
-      return null;
+      return undefined;
     }
-    if (this.#buffer[end] !== CR || this.#buffer[end + 1] !== LF)
-      throw badReply("an unterminated string");
+    if (buffer[end] !== CR || buffer[end + 1] !== LF) throw badReply("an unterminated string");
     this.#at = end + 2;
-    const bytes = Buffer.from(this.#buffer.subarray(from, end));
-    if (type === "$") return { kind: "bulk", bytes };
-    if (type === "=") return { kind: "verbatim", bytes: bytes.subarray(4) };
-    return { kind: "error", text: bytes.toString("utf8") };
+    if (type === "$" && this.#asBytes === false) {
+      const text = buffer.toString(undefined, from, end);
+      return text.includes("\ufffd") ? textOrBytes(buffer.subarray(from, end)) : text;
+    }
+    if (type === "@" || (type === "$" && this.sharesInput)) {
+      const view = (this.#view ??= viewOf(buffer));
+      return new (type === "@" ? EncodedReply : SharedBulk)(buffer, view, from, length);
+    }
+    // A long string that fills most of the input retains little else, so it needs no copy.
+    const isLong = length > COPIED_BYTES_MAX && length > buffer.length * 0.9;
+    const bytes = isLong ? buffer.subarray(from, end) : Buffer.from(buffer.subarray(from, end));
+    if (type === "$") return this.#convert({ kind: "bulk", bytes });
+    if (type === "=") return this.#convert({ kind: "verbatim", bytes: bytes.subarray(4) });
+    return this.#convert({ kind: "error", text: bytes.toString("utf8") });
   }
 
-  #begin(kind: AggregateKind | null, line: string, partsEach: number): ReplyValue | undefined {
+  #begin(
+    kind: AggregateKind | null,
+    line: string | number,
+    partsEach: number,
+  ): Parsed | typeof BEGUN {
     const count = countOf(line);
-    if (count < 0) return NIL;
-    if (count === 0 && kind !== null) return { kind, items: [] };
+    if (count < 0) return this.#convert(NIL);
+    if (count === 0 && kind !== null) return this.#convert({ kind, items: [] });
     if (this.#stack.length >= DEPTH_MAX) throw badReply("a reply that is nested too deeply");
     if (count > 0) this.#stack.push({ kind, items: [], left: count * partsEach });
-    return undefined;
+    return BEGUN;
   }
 
   /** Adds a value to the innermost open aggregate. Returns the whole reply if that completes it. */
-  #addToAggregate(value: ReplyValue): ReplyValue | null {
+  #addToAggregate(value: Parsed): Parsed | undefined {
     let part = value;
     for (;;) {
       const frame = this.#stack.at(-1);
       if (frame === undefined) return part;
       frame.items.push(part);
-      frame.left--;
-      if (frame.left > 0) return null;
+      if (--frame.left > 0) return undefined;
       this.#stack.pop();
-      if (frame.kind === null) return null;
-      part = { kind: frame.kind, items: frame.items };
+      const { kind, items } = frame;
+      if (kind === null) return undefined;
+      part = (this.#asBytes === null ? { kind, items } : items) as Parsed;
     }
   }
 
   #lineEnd(): number {
-    this.#neededBytes = 0;
     const buffer = this.#buffer;
     for (let at = this.#at, last = Math.min(at + SHORT_LINE, buffer.length - 1); at < last; at++) {
       if (buffer[at] === CR && buffer[at + 1] === LF) return at;
@@ -217,10 +249,11 @@ export class ReplyReader {
   }
 }
 
-function countOf(line: string): number {
+function countOf(line: string | number): number {
+  if (typeof line === "number") return line;
+  if (line === "-1") return -1;
   const count = Number(line);
-  if (count >= 0 && count <= COUNT_MAX && String(count) === line) return count;
-  if (!/^(-1|\d+)$/.test(line) || count > COUNT_MAX) {
+  if (!/^\d+$/.test(line) || count > COUNT_MAX) {
     throw badReply(`an invalid length ${JSON.stringify(line.slice(0, 32))}`);
   }
   return count;

@@ -23,6 +23,8 @@ export interface ReplyWriter extends ReplyRecipient {
   integer(value: number): void;
   /** Writes an integer from its decimal digits, for 64-bit values beyond 2^53. */
   integerText(digits: string): void;
+  /** Writes a RESP3 big number. Without this method, it is written as a string. */
+  bigNumber?(digits: string): void;
   /** Writes a bulk string, copied from `bytes[offset, offset + length)`. */
   bulk(bytes: Uint8Array, view: DataView, offset: number, length: number): void;
   /** Writes a bulk string, encoded as UTF-8. */

@@ -1,9 +1,16 @@
 // Tests the encoding of replies in RESP2 and RESP3, buffer growth and reuse, and error counts.
 import * as fc from "fast-check";
-import { describe, expect, test } from "vitest";
+import { beforeEach, describe, expect, test } from "vitest";
+import { bufferPool } from "../base/buffer-pool.ts";
 import { viewOf } from "../base/bytes.ts";
 import { NullReplyWriter, type ReplyWriter } from "./reply-writer.ts";
 import { RespWriter } from "./writer.ts";
+
+// A writer fills its whole buffer before it overflows, and one that an earlier test has left in the
+// pool can be twice as large as requested.
+beforeEach(() => {
+  while (bufferPool.spareBytes > 0) bufferPool.age();
+});
 
 /** Returns the output of `write` in both protocols, decoded as latin1. */
 function written(write: (reply: ReplyWriter) => void): { resp2: string; resp3: string } {
@@ -184,6 +191,16 @@ describe("RespWriter", () => {
     expect(writer.overflowed).toBe(false);
     writer.raw(Buffer.alloc(40_000));
     expect(writer.overflowed).toBe(true);
+  });
+
+  test("encodes short and long texts as UTF-8", () => {
+    for (const last of ["a", "\x7f", "\x80", "é", "Ł", "😀"]) {
+      for (let length = 0; length < 70; length++) {
+        const text = "x".repeat(length) + last;
+        const bytes = Buffer.from(text).toString("latin1");
+        expect(written((reply) => reply.bulkText(text))).toEqual(written(bulkOf(bytes)));
+      }
+    }
   });
 
   test("counts errors in total and by code, in bounded memory", () => {

@@ -23,6 +23,8 @@ const NULL = Buffer.from("_\r\n");
 /** A buffer that has grown beyond this size is replaced by a small one when it is emptied. */
 const REUSED_BYTES_MAX = 4 * 1024 * 1024;
 const LOOP_BYTES_MAX = 96;
+/** Up to this length, a loop encodes a text faster than a call into C++. */
+const LOOP_TEXT_MAX = 32;
 
 /** The size of a type byte, the digits of a number below 2^31, and CRLF. */
 const HEADER_BYTES_MAX = 13;
@@ -40,7 +42,7 @@ const TAIL_BYTES = 4096;
  */
 export const REPLY_MARGIN_BYTES: number = 16 * 1024 * 1024;
 /** The recipient is notified before a buffer of this size is filled. */
-const LONG_REPLY_BYTES = 16 * 1024 * 1024;
+export const LONG_REPLY_BYTES: number = 16 * 1024 * 1024;
 
 /** The number of error codes that are counted separately. Further codes are counted as `OTHER`. */
 const ERROR_CODES_MAX = 128;
@@ -245,7 +247,7 @@ export class RespWriter implements ReplyWriter {
   }
 
   bulkText(text: string): void {
-    this.#text(DOLLAR, "", text);
+    this.#text(DOLLAR, text);
   }
 
   nil(): void {
@@ -296,7 +298,7 @@ export class RespWriter implements ReplyWriter {
   }
 
   verbatim(format: string, text: string): void {
-    if (this.protocol === 3) this.#text(0x3d, format + ":", text);
+    if (this.protocol === 3) this.#text(0x3d, `${format}:${text}`);
     else this.bulkText(text);
   }
 
@@ -310,6 +312,17 @@ export class RespWriter implements ReplyWriter {
     if (this.overflowed) return this.#omit(bytes.length);
     this.bytes.set(bytes, at);
     this.length = at + bytes.length;
+  }
+
+  /**
+   * Writes a whole reply that an in-process client has encoded itself. It is framed like a bulk
+   * string, but its type byte is `@`, which no command or script can produce.
+   */
+  encoded(bytes: Buffer, length: number): void {
+    this.#header(0x40, length);
+    const at = this.#reserve(length + 2);
+    if (this.overflowed) return this.#omit(length + 2);
+    this.#endLine(at + bytes.copy(this.bytes, at, 0, length));
   }
 
   /** Writes a type byte, a non-negative integer below 2^31, and CRLF. */
@@ -352,21 +365,32 @@ export class RespWriter implements ReplyWriter {
     const at = this.#reserve(text.length + 3);
     if (this.overflowed) return this.#omit(text.length + 3);
     this.bytes[at] = type;
-    const end = at + 1 + this.bytes.write(text, at + 1, "latin1");
-    this.bytes[end] = CR;
-    this.bytes[end + 1] = LF;
-    this.length = end + 2;
+    this.#putLatin1(at + 1, text);
   }
 
-  #text(type: number, prefix: string, text: string): void {
-    const size = prefix.length + Buffer.byteLength(text);
+  #text(type: number, text: string): void {
+    const size =
+      text.length <= LOOP_TEXT_MAX && isAscii(text) ? text.length : Buffer.byteLength(text);
     this.#header(type, size);
     const at = this.#reserve(size + 2);
     if (this.overflowed) return this.#omit(size + 2);
-    this.bytes.write(prefix + text, at);
-    this.bytes[at + size] = CR;
-    this.bytes[at + size + 1] = LF;
-    this.length = at + size + 2;
+    if (size === text.length) this.#putLatin1(at, text);
+    else this.#endLine(at + this.bytes.write(text, at));
+  }
+
+  /** Writes one byte for each character, and CRLF, into reserved space. */
+  #putLatin1(at: number, text: string): void {
+    const { bytes } = this;
+    const { length } = text;
+    if (length > LOOP_TEXT_MAX) bytes.write(text, at, "latin1");
+    else for (let place = 0; place < length; place++) bytes[at + place] = text.charCodeAt(place);
+    this.#endLine(at + length);
+  }
+
+  #endLine(at: number): void {
+    this.bytes[at] = CR;
+    this.bytes[at + 1] = LF;
+    this.length = at + 2;
   }
 
   /** Writes a short, pre-encoded reply. */
@@ -424,6 +448,12 @@ export class RespWriter implements ReplyWriter {
     this.#end = bytes.length - SPARE_BYTES;
     this.#isLarge = bytes.length > REUSED_BYTES_MAX;
   }
+}
+
+/** Whether a text has the same bytes in UTF-8 and in latin1. */
+export function isAscii(text: string): boolean {
+  for (let at = 0; at < text.length; at++) if (text.charCodeAt(at) > 0x7f) return false;
+  return true;
 }
 
 /** Writes a number below 1000 as three digits, and returns the offset after them. */

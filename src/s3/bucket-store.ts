@@ -80,19 +80,13 @@ export class BucketStore implements BackupStore {
   }
 
   /** A bucket has no directories, only names with slashes. */
-  makeDirectory(): Promise<void> {
-    return Promise.resolve();
-  }
+  async makeDirectory(): Promise<void> {}
 
   /** A change is durable when the server has acknowledged it. */
-  syncDirectory(): Promise<void> {
-    return Promise.resolve();
-  }
+  async syncDirectory(): Promise<void> {}
 
   /** A bucket does not report its free space. */
-  requireSpace(): Promise<void> {
-    return Promise.resolve();
-  }
+  async requireSpace(): Promise<void> {}
 
   open(name: string): Promise<FileReader | null> {
     return ObjectReader.open(this.#bucket, name);

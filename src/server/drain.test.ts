@@ -1,5 +1,5 @@
 // Tests how a server drains its clients before shutdown.
-import { beforeEach, describe, expect, test } from "vitest";
+import { beforeEach, describe, expect, test, vi } from "vitest";
 import { ShardKeyspace } from "../storage/shard-keyspace.ts";
 import { NODE_STOPPING } from "../resp/error-replies.ts";
 import { drain } from "./drain.ts";
@@ -34,6 +34,7 @@ describe("drain", () => {
     silent.command("CLIENT", "SETINFO", "LIB-NAME", "kvorum");
     tester.settle();
     client.replies();
+    await tester.world.advance(500);
     const startedMs = tester.world.nowMs;
     let drained = false;
     const draining = drain(tester.server, 1_000).then(() => (drained = true));
@@ -49,6 +50,35 @@ describe("drain", () => {
     expect(tester.world.nowMs - startedMs).toBeLessThan(300);
   });
 
+  test("does not take a stall of the server for an idle library", async () => {
+    client.command("CLIENT", "SETINFO", "LIB-NAME", "kvorum");
+    let drained = false;
+    const draining = drain(tester.server, 1_000).then(() => (drained = true));
+    await tester.world.advance(5);
+    const { clock } = tester.server;
+    const monotonicMs = clock.monotonicMs.bind(clock);
+    vi.spyOn(clock, "monotonicMs").mockImplementation(() => monotonicMs() + 300);
+    await tester.world.advance(20);
+    expect(drained).toBe(false);
+    expect(client.call("SET", "foo", "1")).toBe(`-${NODE_STOPPING}`);
+    await tester.world.settle(draining);
+  });
+
+  test("waits for the next command of a library that has waited long for a reply", async () => {
+    client.command("CLIENT", "SETINFO", "LIB-NAME", "kvorum");
+    client.command("SET", "foo", "1");
+    let drained = false;
+    const draining = drain(tester.server, 2_000).then(() => (drained = true));
+    await tester.world.advance(700);
+    tester.backend.open[0]!.fail("ERR told");
+    tester.settle();
+    await tester.world.advance(200);
+    expect(drained).toBe(false);
+    client.replies();
+    expect(client.call("SET", "foo", "2")).toBe(`-${NODE_STOPPING}`);
+    await tester.world.settle(draining);
+  });
+
   test("disconnects a blocked Redis client, and tells the Kvorum library to retry", async () => {
     tester.backend.keyspace = new ShardKeyspace({ seed0: 1, seed1: 2 });
     const library = tester.connect();
@@ -60,7 +90,7 @@ describe("drain", () => {
     tester.settle();
     expect(client.replies()).toBe("");
     expect([...tester.server.sessions.values()]).toHaveLength(1);
-    expect(library.replies()).toMatch(/^-UNBLOCKED/);
+    expect(library.replies()).toMatch(/^-UNBLOCKED the node is shutting down/);
   });
 
   test("stops waiting at the time limit", async () => {

@@ -6,8 +6,13 @@ import type { Session } from "./core/session.ts";
 
 /** The interval at which to check whether all commands have been answered. */
 const POLL_MS = 10;
-/** A client that has sent nothing for this long most likely has no command in flight. */
-const IDLE_MS = 100;
+/**
+ * A client that has sent nothing during this many checks most likely has no command in flight.
+ * Elapsed time would not show that, because timers run before sockets are read after a stall.
+ */
+const IDLE_POLLS = 10;
+/** A client that was active this recently may only be slow to send its next command. */
+const ACTIVE_MS = 500;
 
 /**
  * Stops accepting connections and commands, and waits until the commands in progress have replies.
@@ -30,12 +35,20 @@ export async function drain(server: RespServer, limitMs: number): Promise<void> 
   // The Kvorum library disconnects when it receives the rejection. If the server closed first, a
   // command in flight would get no reply, and its caller would have to treat it as a write with an
   // uncertain outcome.
-  const isDone = (session: Session): boolean => {
-    if (session.openOperations > 0) return false;
-    const lastInputMs = Math.max(startMs, session.state.lastInteractionMs);
-    return !isKvorumLibrary(session.state) || clock.monotonicMs() - lastInputMs >= IDLE_MS;
+  const pollsMs = [clock.monotonicMs()];
+  /** When each session last waited for a reply, after which it is likely to send a command. */
+  const waitedMs = new Map<Session, number>();
+  const isBusy = (session: Session): boolean => {
+    const { openOperations, state } = session;
+    const nowMs = pollsMs.at(-1)!;
+    if (openOperations > 0) waitedMs.set(session, nowMs);
+    const activeMs = Math.max(state.lastInteractionMs, waitedMs.get(session) ?? -Infinity);
+    const idleFromMs = Math.min(pollsMs.at(-1 - IDLE_POLLS) ?? -Infinity, nowMs - ACTIVE_MS);
+    return openOperations > 0 || (isKvorumLibrary(state) && activeMs > idleFromMs);
   };
-  while (![...sessions.values()].every(isDone) && clock.monotonicMs() < startMs + limitMs) {
+  const busyCount = (): number => [...sessions.values()].filter(isBusy).length;
+  while (busyCount() > 0 && clock.monotonicMs() < startMs + limitMs) {
     await sleep(scheduler, POLL_MS);
+    pollsMs.push(clock.monotonicMs());
   }
 }

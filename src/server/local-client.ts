@@ -1,5 +1,6 @@
 // A client that runs inside the node's process. It has a normal session but no socket. Permissions
 // and limits apply as usual, unless `LocalClientOptions` exempts the client.
+import { bufferPool } from "../base/buffer-pool.ts";
 import { viewOf } from "../base/bytes.ts";
 import { DbError } from "../base/errors.ts";
 import { Fifo } from "../base/fifo.ts";
@@ -7,7 +8,7 @@ import { NO_SLOT, slotOfKey } from "../base/slot.ts";
 import { firstKeyOf } from "../commands/internal/operation-keys.ts";
 import type { Connection, ConnectionHandler } from "../platform/network.ts";
 import { argsOf } from "../resp/args-builder.ts";
-import { encodeCommand } from "../resp/command-encoder.ts";
+import { encodeCommand, encodeInParts } from "../resp/command-encoder.ts";
 import { ReplyReader, type ReplyValue } from "../resp/reply-reader.ts";
 import type { RespServer } from "./core/resp-server.ts";
 import {
@@ -15,7 +16,7 @@ import {
   DEFAULT_READ_CONSISTENCY,
 } from "../replica/reads/read-consistency.ts";
 import type { Session } from "./core/session.ts";
-import type { ErrorCause } from "./core/session-state.ts";
+import type { ErrorCause, ReadEncoder } from "./core/session-state.ts";
 import type { Precondition } from "./core/users.ts";
 
 /** The most bytes passed to the session at a time, as in a socket read. */
@@ -50,7 +51,9 @@ class LocalConnection implements Connection {
   }
 
   writeNow(bytes: Uint8Array, length: number): number {
-    this.#client.onReplies(Buffer.from(bytes.subarray(0, length)));
+    // Only `write` reports a backlog, to which the session applies its limits.
+    if (this.bufferedBytes > 0) return 0;
+    this.#client.onReplies(pooledCopy([bytes.subarray(0, length)]), length >= bufferPool.bytesMin);
     return length;
   }
 
@@ -72,6 +75,7 @@ class LocalConnection implements Connection {
         this.#deliveredBytes = 0;
       }
       this.handler?.onData(piece, viewOf(piece), piece.length);
+      if (this.#waiting.first !== bytes) bufferPool.release(bytes);
     }
     this.#pumping = false;
     if (this.#finished && this.#waiting.length === 0 && !this.#paused && !this.closed) {
@@ -106,6 +110,8 @@ class LocalConnection implements Connection {
   }
 }
 
+/** The pooled buffers that contain only one reply. Its receiver may release them. */
+export const ownBuffers: WeakMap<ReplyValue, Buffer> = new WeakMap();
 const causes = new WeakMap<ReplyValue, ErrorCause>();
 
 /**
@@ -144,6 +150,10 @@ export interface LocalClientOptions {
    * True if the client belongs to the application that embeds the node. Input limits do not apply.
    */
   readonly isEmbedded?: boolean;
+  readonly protocol?: number;
+  /** With an encoder and `sharesInput`, the reply of a read may be an `EncodedReply`. */
+  readonly encoder?: ReadEncoder | null;
+  readonly sharesInput?: ReplyReader["sharesInput"];
 }
 
 /**
@@ -190,8 +200,11 @@ export class LocalClient {
     }
     this.#connection.handler = session;
     this.#session = session;
+    this.#reader.sharesInput = options.sharesInput === true;
+    session.protocol = options.protocol ?? 2;
     session.state.readConsistency = options.readConsistency ?? DEFAULT_READ_CONSISTENCY;
     session.state.causes = this.#causes;
+    session.state.readEncoder = options.encoder ?? null;
     session.state.isInProcess = true;
     session.state.isEmbedded = options.isEmbedded === true;
     if (options.user === null) return;
@@ -268,7 +281,7 @@ export class LocalClient {
     if (this.#connection.closed) return Promise.reject(disconnected());
     return new Promise((resolve, reject) => {
       // Encode first, so that an invalid argument throws before a waiter is queued.
-      const bytes = encodeCommand(args);
+      const bytes = pooledCopy(encodeInParts([args]));
       this.#waiters.push({ resolve, reject, confirmations });
       this.#connection.receive(bytes);
     });
@@ -278,20 +291,25 @@ export class LocalClient {
    * Sends commands in a single write, so that no other command of this client comes between them.
    * Resolves with all replies.
    *
+   * @param replies Receives each reply, so that those before a disconnection are not lost.
    * @throws DbError `DISCONNECTED` if the session closes first. The outcome of the commands is then
    *   unknown.
    */
-  callAll(commands: readonly (readonly (string | Uint8Array)[])[]): Promise<ReplyValue[]> {
+  callAll(
+    commands: readonly (readonly (string | Uint8Array)[])[],
+    replies: ReplyValue[] = [],
+  ): Promise<ReplyValue[]> {
     if (this.#connection.closed) return Promise.reject(disconnected());
-    const bytes = Buffer.concat(commands.map(encodeCommand));
-    const replies = commands.map(
-      () =>
-        new Promise<ReplyValue>((resolve, reject) => {
-          this.#waiters.push({ resolve, reject, confirmations: 0 });
-        }),
-    );
-    this.#connection.receive(bytes);
-    return Promise.all(replies);
+    const bytes = pooledCopy(encodeInParts(commands));
+    return new Promise((resolve, reject) => {
+      if (commands.length === 0) resolve(replies);
+      const add = (reply: ReplyValue): void => {
+        if (replies.push(reply) === commands.length) resolve(replies);
+      };
+      const waiter = { resolve: add, reject, confirmations: 0 };
+      for (let left = commands.length; left > 0; left--) this.#waiters.push(waiter);
+      this.#connection.receive(bytes);
+    });
   }
 
   /**
@@ -308,10 +326,12 @@ export class LocalClient {
   }
 
   /** Receives output from the session, and takes ownership of `bytes`. */
-  onReplies(bytes: Buffer): void {
+  onReplies(bytes: Buffer, isPooled = false): void {
     this.receivedBytes += bytes.length;
     this.#reader.push(bytes);
+    let replies = 0;
     for (let reply = this.#reader.next(); reply !== null; reply = this.#reader.next()) {
+      if (isPooled && ++replies === 1 && this.#reader.isEmpty) ownBuffers.set(reply, bytes);
       if (reply.kind !== "push") {
         const cause = this.#causes.get(this.#nextReplySequence);
         this.#causes.delete(this.#nextReplySequence++);
@@ -333,10 +353,18 @@ export class LocalClient {
   }
 
   onClosed(): void {
-    const error = disconnected();
-    for (const waiter of this.#waiters.takeAll()) waiter.reject(error);
+    let error: DbError | undefined;
+    for (const waiter of this.#waiters.takeAll()) waiter.reject((error ??= disconnected()));
     this.onEnd?.();
   }
+}
+
+function pooledCopy(parts: readonly Uint8Array[]): Buffer {
+  const size = parts.reduce((sum, { length }) => sum + length, 0);
+  if (size < bufferPool.bytesMin) return Buffer.concat(parts, size);
+  const copy = bufferPool.acquire(size).subarray(0, size);
+  for (let index = 0, at = 0; at < size; at += parts[index++]!.length) copy.set(parts[index]!, at);
+  return copy;
 }
 
 function isConfirmation(kind: ReplyValue | undefined): boolean {

@@ -285,7 +285,7 @@ export abstract class Keyspace extends KeyspaceReader {
   /**
    * Replaces the value and expiration time of the target key with those of the source key, which
    * must exist and differ from the target. If `moves` is set, the source is removed, and a large
-   * collection takes O(1). In all other cases, the value is copied.
+   * collection takes O(1), as does a long string in most cases. Otherwise, the value is copied.
    */
   transfer(
     database: number,

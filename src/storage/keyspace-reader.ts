@@ -335,9 +335,11 @@ export abstract class KeyspaceReader {
    * Returns a random live key, or 0 if the database has none. The first random 32-bit number
    * selects the slot and the second the position in it, independently of the memory layout. Keys in
    * crowded slots are chosen less often than others.
+   *
+   * @param isFair Whether to even out the chances of the keys of a small database.
    */
-  randomKey(database: number, random1: number, random2: number): Ref {
-    return randomKey(this.store, this.store.databases[database]!, random1, random2);
+  randomKey(database: number, random1: number, random2: number, isFair = false): Ref {
+    return randomKey(this.store, this.store.databases[database]!, random1, random2, isFair);
   }
 
   /**

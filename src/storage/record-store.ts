@@ -1,6 +1,6 @@
 // Holds the components of a keyspace, and implements the basic operations on one record: locating,
 // creating, overwriting and releasing it.
-import { Wakeups } from "../base/wakeups.ts";
+import type { Wakeups } from "../base/wakeups.ts";
 import { copyBytes } from "../base/bytes.ts";
 import { invariant, strict } from "../base/invariant.ts";
 import { SLOT_COUNT, slotOf } from "../base/slot.ts";
@@ -53,7 +53,7 @@ import { HashTable } from "./tables/hash-table.ts";
 import { TableCursor } from "./tables/table-cursor.ts";
 import { TableGrowth } from "./tables/table-growth.ts";
 import { isLongString, logEdit, logPut, UndoKind, UndoLog } from "./tentative-writes.ts";
-import type { ValueLog } from "./disk/value-log.ts";
+import { keyOf, type ValueLog } from "./disk/value-log.ts";
 import type { ColdData } from "./disk/cold-data.ts";
 
 /** The options for creating a `ShardKeyspace`. */
@@ -137,7 +137,7 @@ export abstract class RecordStore {
   abstract readonly residency: ColdData | null;
   readonly undo: UndoLog = new UndoLog();
   readonly signals: KeySignals;
-  readonly wakeups: Wakeups = new Wakeups();
+  readonly wakeups: Wakeups = this.arena.segments.wakeups;
   /** The number of versions assigned since startup. It increases with every write of a key. */
   writeCount = 0;
   /** Receives the effects of the running write. */
@@ -167,7 +167,6 @@ export abstract class RecordStore {
     const { seed0, seed1, hash = halfSipHash13, shard = SYSTEM_SHARD } = options;
     this.signals = options.signals ?? new KeySignals();
     this.ownership = new Ownership(shard, this.wakeups);
-    this.arena.segments.wakeups = this.wakeups;
     this.#seed0 = seed0 | 0;
     this.#seed1 = seed1 | 0;
     this.#hash = hash;
@@ -519,6 +518,11 @@ export abstract class RecordStore {
     this.#pendingFree = 0;
   }
 
+  /** Cancels the freeing of the record that was released last. */
+  keepPending(): void {
+    this.#pendingFree = 0;
+  }
+
   /** Makes a complete record that of the located key, replacing `old` unless it is 0. */
   installRecord(db: StoredDatabase, old: Ref, ref: Ref): void {
     if (this.signals.watchCount > 0) this.signals.signal(this.slot);
@@ -562,9 +566,7 @@ export abstract class RecordStore {
   }
 
   #keyOf(ref: Ref): Uint8Array {
-    const { arena } = this;
-    const at = arena.keyOffset(ref);
-    return Buffer.from(arena.bytes[ref >>> 16]!.subarray(at, at + arena.keyLength(ref)));
+    return Buffer.from(keyOf(this.arena, ref));
   }
 
   /**

@@ -111,4 +111,9 @@ export class ShardKeyspace extends Keyspace {
   get needsCleaning(): boolean {
     return this.#cleaner.isNeeded;
   }
+
+  /** Whether {@link needsCleaning} stays false until `Wakeup.garbage` is raised. */
+  get isClean(): boolean {
+    return this.#cleaner.isFinished;
+  }
 }

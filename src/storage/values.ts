@@ -27,7 +27,7 @@ type EngineOnly =
 
 export type CollectionValue = Omit<TypedCollection, EngineOnly>;
 export type ExpiringValue = Omit<ExpiringCollection, EngineOnly>;
-export type HashedValue = Omit<HashedCollection, EngineOnly>;
+export type HashedValue = Omit<HashedCollection, EngineOnly | "hash">;
 export type HashValue = Omit<HashCollection, EngineOnly>;
 export type SetValue = Omit<SetCollection, EngineOnly>;
 export type JsonValue = Omit<JsonCollection, EngineOnly>;
@@ -41,3 +41,6 @@ export function expiringPoolOf(keyspace: Keyspace, type: number): ValuePool<Expi
   if (type === RecordType.set) return keyspace.sets;
   return type === RecordType.zset ? keyspace.sortedSets : null;
 }
+
+/** `SADD`, `HSET` and `ZADD` create a key with `build` if they have at least this many elements. */
+export const BUILT_COUNT_MIN = 64;

@@ -87,16 +87,9 @@ export class LatencyHistogram {
 
   /** Returns cumulative buckets for 1, 2, 4, ... microseconds, omitting those that add no runs. */
   steps(): LatencyBucket[] {
-    const steps: LatencyBucket[] = [];
-    let below = 0;
-    for (let double = 0; double <= DOUBLINGS; double++) {
-      const before = below;
-      const end = double * BUCKETS_PER_DOUBLING;
-      const start = double === 0 ? 0 : end - BUCKETS_PER_DOUBLING + 1;
-      for (let step = start; step <= end; step++) below += this.#counts[step]!;
-      if (below > before) steps.push({ usec: Math.floor(usecOf(end)), count: below });
-    }
-    return steps;
+    return this.powerOfTwoBuckets(0, DOUBLINGS)
+      .filter(({ count }, at, all) => count > (all[at - 1]?.count ?? 0))
+      .map(({ usec, count }) => ({ usec: Math.floor(usec), count }));
   }
 
   /**

@@ -16,6 +16,10 @@ export class ProgressLine {
   end(): void {
     if (this.#isShown) process.stderr.write("\r\x1b[K");
   }
+
+  [Symbol.dispose](): void {
+    this.end();
+  }
 }
 
 /** Renders a bar such as `████████░░░░ 66%`. */

@@ -48,7 +48,7 @@ function* quotedParts(bytes: Uint8Array): Generator<Buffer> {
 
 /** Returns bytes as a quoted string, with everything but printable ASCII escaped. */
 export function quoted(bytes: Uint8Array): string {
-  return textOfParts(quotedParts(bytes));
+  return Buffer.concat([...quotedParts(bytes)]).toString();
 }
 
 /** Decodes UTF-8 for a JSON result. If that is invalid, bytes above 127 are written as `\xHH`. */
@@ -66,17 +66,6 @@ function escapedLine(text: string): string {
     const code = character.codePointAt(0)!;
     return code < 0x100 ? ESCAPED_BYTES[code]!.toString() : `\\u{${code.toString(16)}}`;
   });
-}
-
-/** Formats a reply as redis-cli does, without a trailing newline. */
-export function formatReply(reply: ReplyValue): string {
-  return textOfParts(replyParts(reply, ""));
-}
-
-function textOfParts(parts: Iterable<OutputChunk>): string {
-  let text = "";
-  for (const part of parts) text += typeof part === "string" ? part : Buffer.from(part).toString();
-  return text;
 }
 
 function* replyParts(reply: ReplyValue, indent: string): Generator<OutputChunk> {

@@ -55,11 +55,7 @@ export class EventReporter {
   }
 
   report(event: Omit<TransportEvent, "suppressed">): void {
-    let budget = this.#budgets.get(event.kind);
-    if (budget === undefined) {
-      budget = { remaining: this.#burst, suppressed: 0 };
-      this.#budgets.set(event.kind, budget);
-    }
+    const budget = this.#budgets.getOrInsert(event.kind, { remaining: this.#burst, suppressed: 0 });
     if (budget.remaining === 0) {
       budget.suppressed++;
       return;

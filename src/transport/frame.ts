@@ -1,7 +1,7 @@
 // Writes and parses frames, the units that peers exchange after the handshake. A frame has a
 // length, a type, a checksum and a body. See docs/internals/peer-format.md for the layout.
 import { viewOf } from "../base/bytes.ts";
-import { crc32 } from "../base/checksum.ts";
+import { crc32, crc32OfFrame } from "../base/checksum.ts";
 import { Buffer } from "node:buffer";
 import { invariant } from "../base/invariant.ts";
 import { ProtoWriter } from "./proto.ts";
@@ -23,8 +23,7 @@ export function writeFrameHeader(
 ): void {
   view.setUint32(at, length, true);
   view.setUint32(at + TYPE_AT, type, true);
-  const headerCrc = crc32(bytes, at, CRC_AT);
-  view.setUint32(at + CRC_AT, crc32(bytes, at + FRAME_HEADER_BYTES, length, headerCrc), true);
+  view.setInt32(at + CRC_AT, crc32OfFrame(bytes, view, at, at + FRAME_HEADER_BYTES, length), true);
 }
 
 /**
@@ -166,22 +165,14 @@ export class PeerFrameReader {
   push(bytes: Uint8Array, view: DataView, from: number, to: number): FrameFault | null {
     let at = from;
     while (at < to && !this.#stopped) {
-      if (this.#partialLength > 0) {
-        at = this.#fillPartial(bytes, at, to);
-        const fault = this.#maybeReadPartial();
-        if (fault !== null) return this.#stop(fault);
-        continue;
-      }
-      const available = to - at;
-      if (available < FRAME_HEADER_BYTES)
-        return this.#savePartial(bytes, at, to, FRAME_HEADER_BYTES);
-      const length = view.getUint32(at, true);
+      const spaceBytes = this.#partialLength > 0 ? -1 : to - at - FRAME_HEADER_BYTES;
+      const length = spaceBytes < 0 ? 0 : view.getUint32(at, true);
       if (length > this.#bodyBytesMax) return this.#stop("oversized");
-      const frameBytes = FRAME_HEADER_BYTES + length;
-      if (available < frameBytes) return this.#savePartial(bytes, at, to, frameBytes);
-      const fault = this.#read(bytes, view, at, length);
+      const isWhole = length <= spaceBytes;
+      const next = isWhole ? at + FRAME_HEADER_BYTES + length : this.#fillPartial(bytes, at, to);
+      const fault = isWhole ? this.#read(bytes, view, at, length) : this.#maybeReadPartial();
       if (fault !== null) return this.#stop(fault);
-      at += frameBytes;
+      at = next;
     }
     return null;
   }
@@ -215,13 +206,6 @@ export class PeerFrameReader {
     return this.#read(this.#partial, this.#partialView, 0, length);
   }
 
-  #savePartial(bytes: Uint8Array, from: number, to: number, frameBytes: number): null {
-    this.#reserve(frameBytes);
-    this.#partial.set(bytes.subarray(from, to), 0);
-    this.#partialLength = to - from;
-    return null;
-  }
-
   /** Grows the buffer to at least `wanted` bytes and keeps its contents. 0 frees the buffer. */
   #reserve(wanted: number): void {
     if (wanted > 0 && this.#partial.length >= wanted) return;
@@ -233,10 +217,8 @@ export class PeerFrameReader {
 
   #read(bytes: Uint8Array, view: DataView, at: number, length: number): FrameFault | null {
     const bodyAt = at + FRAME_HEADER_BYTES;
-    const headerCrc = crc32(bytes, at, CRC_AT);
-    if (crc32(bytes, bodyAt, length, headerCrc) !== view.getUint32(at + CRC_AT, true)) {
-      return "checksum";
-    }
+    const crc = crc32OfFrame(bytes, view, at, bodyAt, length);
+    if (crc !== view.getInt32(at + CRC_AT, true)) return "checksum";
     const type = view.getUint32(at + TYPE_AT, true);
     if (type > 0xff) return "malformed";
     this.#stopped = !this.#sink.onFrame(type, bytes, view, bodyAt, bodyAt + length);

@@ -138,10 +138,7 @@ export function isClusterId(id: string): boolean {
 
 /** Encodes a proof, the record that carries a message authentication code (MAC). */
 export function encodeProof(mac: Uint8Array): Uint8Array {
-  const bytes = new Uint8Array(PROOF_BYTES);
-  bytes[0] = PROOF_TAG;
-  bytes.set(mac, PROOF_BYTES - MAC_BYTES);
-  return bytes;
+  return Uint8Array.of(PROOF_TAG, 0, 0, 0, ...mac);
 }
 
 /** Returns the MAC of a proof, or null if its reserved bytes are not zero. Ignores the tag. */
@@ -153,10 +150,7 @@ export function decodeProof(bytes: Uint8Array): Uint8Array | null {
 
 /** Encodes the record that notifies the dialer why it was rejected. */
 export function encodeRejection(reason: RejectionReason): Uint8Array {
-  const bytes = new Uint8Array(REJECTION_BYTES);
-  bytes[0] = REJECTION_TAG;
-  bytes[1] = Math.max(REJECTIONS.indexOf(reason), 0);
-  return bytes;
+  return Uint8Array.of(REJECTION_TAG, Math.max(REJECTIONS.indexOf(reason), 0), 0, 0);
 }
 
 /** Decodes a rejection record. An unknown reason code is returned as "malformed". */

@@ -62,8 +62,8 @@ export interface HandshakeOptions {
 
 /** Domain separation: a MAC for one role or label version is not valid for another. */
 const LABELS: Readonly<Record<ConnectionRole, Uint8Array>> = {
-  dialer: asciiBytes("kvorum peer 1 dialer\n"),
-  acceptor: asciiBytes("kvorum peer 1 acceptor\n"),
+  dialer: Buffer.from("kvorum peer 1 dialer\n"),
+  acceptor: Buffer.from("kvorum peer 1 acceptor\n"),
 };
 
 /**
@@ -133,33 +133,27 @@ export class Handshake {
       if (length === REJECTION_BYTES) this.#onRejection();
     } else if (this.state === "proof") {
       if (this.#input[0] !== PROOF_TAG) this.#rejectSilently("malformed");
-      else if (length === PROOF_BYTES) this.#onProof();
+      else if (length === PROOF_BYTES) this.#maybeReject(this.#onProof());
     } else if (length <= MAGIC.length) {
       if (this.#input[length - 1] !== MAGIC[length - 1]) this.#rejectSilently("malformed");
     } else if (length >= HELLO_PREFIX_BYTES) {
       const wanted = helloLength(this.#input);
-      if (typeof wanted !== "number") this.#reject(wanted);
-      else if (length === wanted) this.#onHello();
+      if (typeof wanted !== "number") this.#maybeReject(wanted);
+      else if (length === wanted) this.#maybeReject(this.#onHello());
     }
   }
 
-  #onHello(): void {
+  #onHello(): RejectionReason | null {
     const bytes = this.#takeInput();
     const hello = decodeHello(bytes);
-    if (hello === null || hello.role === this.#options.role) {
-      this.#reject("malformed");
-      return;
-    }
+    if (hello === null || hello.role === this.#options.role) return "malformed";
     const { role, identity } = this.#options;
     const isForeignCall =
       hello.kind === "call" && ![identity.clusterId, ""].includes(hello.clusterId);
     this.#isAnonymous =
       role === "acceptor" && isForeignCall && identity.hearsOtherClusters?.() === true;
     const reason = this.#checkHello(hello);
-    if (reason !== null) {
-      this.#reject(reason);
-      return;
-    }
+    if (reason !== null) return reason;
     this.peer = hello;
     this.state = "proof";
     if (role === "acceptor") {
@@ -170,33 +164,23 @@ export class Handshake {
       this.#acceptorHello = bytes;
       this.#options.send(encodeProof(this.#proofOf("dialer")));
     }
+    return null;
   }
 
-  #onProof(): void {
+  #onProof(): RejectionReason | null {
     const mac = decodeProof(this.#takeInput());
-    if (mac === null) {
-      this.#reject("malformed");
-      return;
-    }
+    if (mac === null) return "malformed";
     const isDialer = this.#options.role === "dialer";
     const expected = this.#proofOf(isDialer ? "acceptor" : "dialer");
-    if (!this.#options.authenticator.equal(mac, expected)) {
-      this.#reject("secret");
-      return;
-    }
-    if (!this.#isCompatible(this.peer!)) {
-      this.#reject("version");
-      return;
-    }
+    if (!this.#options.authenticator.equal(mac, expected)) return "secret";
+    if (!this.#isCompatible(this.peer!)) return "version";
     if (!isDialer) {
       const reason = this.#options.admit(this.peer!);
-      if (reason !== null) {
-        this.#reject(reason);
-        return;
-      }
+      if (reason !== null) return reason;
       this.#options.send(encodeProof(this.#proofOf("acceptor")));
     }
     this.state = "done";
+    return null;
   }
 
   /** The identity that this side presents. */
@@ -267,7 +251,8 @@ export class Handshake {
   }
 
   /** Fails the handshake with a peer that uses this protocol. An acceptor also sends the reason. */
-  #reject(reason: RejectionReason): void {
+  #maybeReject(reason: RejectionReason | null): void {
+    if (reason === null) return;
     if (this.#options.role === "acceptor") this.#options.send(encodeRejection(reason));
     this.#rejectSilently(reason);
   }
@@ -280,10 +265,6 @@ export class Handshake {
 
 function versionMinOf({ versionMin = FIRST_LEVEL }: PeerIdentity): number {
   return versionMin;
-}
-
-function asciiBytes(text: string): Uint8Array {
-  return Uint8Array.from(text, (character) => character.charCodeAt(0));
 }
 
 /**

@@ -3,6 +3,7 @@
 import { InvariantError } from "../base/invariant.ts";
 import { FrameType } from "./generated/messages.ts";
 import type { CallReply, CallRequest, MemberMessage, PeerHandler } from "./peer-handler.ts";
+import { CALLS } from "./peer-handler.ts";
 import type { FrameRejection } from "./peer-connection.ts";
 import { readPeerMessage } from "./peer-codec.ts";
 import type { NodeId, PeerMessage, RaftMessage } from "./peer-message.ts";
@@ -14,6 +15,10 @@ const WRONG_LINK: FrameRejection = {
   fault: "unexpected",
   detail: "a message was sent on the wrong type of connection",
 };
+
+const IS_CALL_TYPE = new Array<boolean>(0x100).fill(false);
+for (const call of CALLS)
+  IS_CALL_TYPE[FrameType[`${call}Request`]] = IS_CALL_TYPE[FrameType[`${call}Reply`]] = true;
 
 /** Decodes frames. One instance serves all connections, because decoding is synchronous. */
 export class MessageDispatcher {
@@ -36,20 +41,20 @@ export class MessageDispatcher {
     to: number,
   ): FrameRejection | null {
     this.#reader.setRange(bytes, view, at, to);
-    if (type === FrameType.raftMessage) {
-      let raftMessage: RaftMessage;
-      try {
-        raftMessage = this.#raft.read(this.#reader, to, from, own);
-      } catch (error) {
-        return malformed(error);
-      }
-      this.#handler.onRaft(from, this.#raft.shard, raftMessage);
-      return null;
+    let message: RaftMessage | PeerMessage | null;
+    const isRaft = type === FrameType.raftMessage;
+    try {
+      message = isRaft
+        ? this.#raft.read(this.#reader, to, from, own)
+        : readPeerMessage(type, this.#reader, to);
+    } catch (error) {
+      return malformed(error);
     }
-    const message = this.#read(type, to);
-    if (!("kind" in message)) return message;
-    if (!isMemberMessage(message)) return WRONG_LINK;
-    this.#handler.onMessage(from, message);
+    if (message === null) return UNKNOWN_TYPE;
+    if (IS_CALL_TYPE[type]!) return WRONG_LINK;
+    // The frame type determines the kind of message, and is cheaper to check.
+    if (isRaft) this.#handler.onRaft(from, this.#raft.shard, message as RaftMessage);
+    else this.#handler.onMessage(from, message as MemberMessage);
     return null;
   }
 
@@ -65,13 +70,10 @@ export class MessageDispatcher {
     to: number,
   ): CallRequest | CallReply | FrameRejection {
     this.#reader.setRange(bytes, view, at, to);
-    const message = this.#read(type, to);
-    return "kind" in message && isMemberMessage(message) ? WRONG_LINK : message;
-  }
-
-  #read(type: number, to: number): PeerMessage | FrameRejection {
     try {
-      return readPeerMessage(type, this.#reader, to) ?? UNKNOWN_TYPE;
+      const message = readPeerMessage(type, this.#reader, to);
+      if (message === null) return UNKNOWN_TYPE;
+      return IS_CALL_TYPE[type]! ? (message as CallRequest | CallReply) : WRONG_LINK;
     } catch (error) {
       return malformed(error);
     }
@@ -81,47 +83,6 @@ export class MessageDispatcher {
 /** Whether a message on a call connection is a request rather than a reply. */
 export function isCallRequest(message: CallRequest | CallReply): message is CallRequest {
   return message.kind.endsWith("Request");
-}
-
-function isMemberMessage<T extends PeerMessage>(message: T): message is T & MemberMessage {
-  switch (message.kind) {
-    case "joinRequest":
-    case "joinReply":
-    case "bootstrapRequest":
-    case "bootstrapReply":
-    case "statusRequest":
-    case "statusReply":
-    case "adminRequest":
-    case "adminReply":
-      return false;
-    case "forward":
-    case "forwardReply":
-    case "nodeHeartbeat":
-    case "snapshotChunk":
-    case "snapshotStatus":
-    case "channelMessage":
-    case "channelInterest":
-    case "channelInterestAck":
-    case "shardUpdate":
-    case "shardWatch":
-    case "keyUpdate":
-    case "nodeLoad":
-    case "forwardPart":
-    case "forwardsPending":
-    case "forwardsCanceled":
-    case "feedRequest":
-    case "feedReply":
-    case "timestampQuery":
-    case "repairRequest":
-    case "repairReply":
-    case "accessSync":
-    case "quiescentShards":
-    case "leaderQuery":
-    case "leaderQueryReply":
-      return true;
-    default:
-      return message satisfies never;
-  }
 }
 
 /** Converts a decoder's error, including one from pbf, into a frame rejection. Rethrows bugs. */

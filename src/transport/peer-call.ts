@@ -19,25 +19,21 @@ const NOT_A_REPLY: FrameRejection = {
   detail: "received a request instead of a reply",
 };
 
-/** Receives the result of a call. */
-export interface CallOutcome {
-  resolve(reply: CallReply): void;
-  reject(error: DbError): void;
-}
-
 /** A call in progress. It ends exactly once: with a reply, a failure, a timeout or `cancel`. */
 export class PeerCall implements ConnectionOwner {
+  readonly #outcome = Promise.withResolvers<CallReply>();
+  readonly reply: Promise<CallReply> = this.#outcome.promise;
   readonly #address: PeerAddress;
   readonly #dispatcher: MessageDispatcher;
   readonly #sendRequest: (connection: PeerConnection) => void;
-  readonly #outcome: CallOutcome;
+  readonly #onEnd: () => void;
   readonly #timer: Timer;
   #connection: PeerConnection | null = null;
   #ended = false;
 
   /**
    * @param sendRequest Queues the request once the connection is open.
-   * @param outcome Receives the result exactly once.
+   * @param onEnd Runs exactly once, just before `reply` settles.
    */
   constructor(
     env: ConnectionEnv,
@@ -46,12 +42,12 @@ export class PeerCall implements ConnectionOwner {
     address: PeerAddress,
     timeoutMs: number,
     sendRequest: (connection: PeerConnection) => void,
-    outcome: CallOutcome,
+    onEnd: () => void,
   ) {
     this.#address = address;
     this.#dispatcher = dispatcher;
     this.#sendRequest = sendRequest;
-    this.#outcome = outcome;
+    this.#onEnd = onEnd;
     this.#timer = env.scheduler.after(timeoutMs, () => {
       this.#fail("PEER_TIMEOUT", `no response within ${timeoutMs} ms`);
     });
@@ -119,6 +115,7 @@ export class PeerCall implements ConnectionOwner {
     this.#ended = true;
     this.#timer.cancel();
     this.#connection?.close(true);
+    this.#onEnd();
     return true;
   }
 }

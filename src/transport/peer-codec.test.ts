@@ -44,6 +44,41 @@ describe("peer message codec", () => {
     );
   });
 
+  test("numbers of every length have the bytes of the generated code, and are read back", () => {
+    for (let bits = 0; bits <= 53; bits++) {
+      for (const request of [
+        2 ** bits - 1,
+        Math.ceil(2 ** bits / 2),
+        Math.floor(2 ** bits / 1.3),
+      ]) {
+        // Numbers near the end of a message are read differently.
+        for (const reply of [new Uint8Array(0), new Uint8Array(9).fill(0xff)]) {
+          const message = {
+            kind: "forwardReply",
+            request,
+            outcome: 0,
+            leader: 0,
+            hlcMs: request,
+            reply,
+          } as const;
+          const generated = new ProtoWriter();
+          wire.writeForwardReply(message, generated);
+          expect(encode(message)).toEqual(generated.finish());
+          expect(decode(wire.FrameType.forwardReply, encode(message))).toEqual(message);
+        }
+      }
+    }
+  });
+
+  test.each([
+    ["2^53", "8080808080808010"],
+    ["2^64", "80808080808080808002"],
+    ["a truncated number", "8080808080"],
+  ])("rejects %s", (_name, hex) => {
+    const bytes = Buffer.from(`08${hex}`, "hex");
+    expect(() => decode(wire.FrameType.forwardReply, bytes)).toThrow(/2\^53|varint/);
+  });
+
   test("handwritten encoders produce the same bytes as the generated code", async () => {
     await fc.assert(
       fc.property(

@@ -3,14 +3,17 @@
 // code.
 import type { PbfReader, PbfWriter } from "pbf";
 import * as wire from "./generated/messages.ts";
-import type { Forward, ForwardReply, PeerMessage, SnapshotChunk } from "./peer-message.ts";
+import type {
+  Forward,
+  ForwardReply,
+  PeerMessage,
+  RareMessage,
+  SnapshotChunk,
+} from "./peer-message.ts";
 import { defaultNumbers, MalformedMessage, type ProtoReader, type ProtoWriter } from "./proto.ts";
 import { readSnapshotMetadata, snapshotMetadataBytesMax } from "./raft-codec.ts";
 
 const { FrameType } = wire;
-
-/** The messages that use a generated codec. */
-type RareMessage = Exclude<PeerMessage, Forward | ForwardReply | SnapshotChunk>;
 
 type MessageBody<Kind> = Omit<Extract<RareMessage, { kind: Kind }>, "kind">;
 type MessageCodec<T> = readonly [
@@ -62,17 +65,14 @@ const WRITER_AHEAD_BYTES = 10;
 const NO_BYTES: Uint8Array = new Uint8Array(0);
 const FORWARD_NUMBERS = defaultNumbers(11);
 const REPLY_NUMBERS = defaultNumbers(4);
+const CHUNK_NUMBERS = defaultNumbers(5);
 const PAYLOAD_FIELD = 15;
 
-/**
- * The message kinds that use the bulk connection, which is for large messages, whatever their size.
- */
-export const bulkKinds: ReadonlySet<PeerMessage["kind"]> = new Set([
-  "snapshotChunk",
-  "forwardPart",
-  "channelMessage",
-  "keyUpdate",
-]);
+/** Whether a kind of message uses the bulk connection, whatever the size of the message. */
+export function isBulkKind(kind: PeerMessage["kind"]): boolean {
+  const isPubSub = kind === "channelMessage" || kind === "keyUpdate";
+  return isPubSub || kind === "snapshotChunk" || kind === "forwardPart";
+}
 
 /** Returns the frame type for a message kind. The schema's `FrameType` uses the same names. */
 export function frameTypeOf(kind: PeerMessage["kind"]): number {
@@ -85,18 +85,19 @@ export function frameTypeOf(kind: PeerMessage["kind"]): number {
  * @param scratch Infrequent kinds are encoded into this writer to measure them.
  */
 export function peerMessageBytesMax(message: PeerMessage, scratch: PbfWriter): number {
-  if (message.kind === "forward") return OVERHEAD_BYTES_MAX + message.operation.length;
-  if (message.kind === "forwardReply") return OVERHEAD_BYTES_MAX + message.reply.length;
-  if (message.kind === "forwardPart") return OVERHEAD_BYTES_MAX + (message.data?.length ?? 0);
-  if (message.kind === "feedReply") {
+  const { kind } = message;
+  if (kind === "forward") return OVERHEAD_BYTES_MAX + message.operation.length;
+  if (kind === "forwardReply") return OVERHEAD_BYTES_MAX + message.reply.length;
+  if (kind === "forwardPart") return OVERHEAD_BYTES_MAX + (message.data?.length ?? 0);
+  if (kind === "feedReply") {
     return OVERHEAD_BYTES_MAX + message.ranges.length * 10 + (message.data?.length ?? 0);
   }
-  if (message.kind === "snapshotChunk") {
+  if (kind === "snapshotChunk") {
     const metadataBytes =
       message.metadata === null ? 0 : snapshotMetadataBytesMax(message.metadata);
     return OVERHEAD_BYTES_MAX + metadataBytes + message.data.length;
   }
-  if (message.kind === "channelMessage") {
+  if (kind === "channelMessage") {
     const { channel = NO_BYTES, data = NO_BYTES } = message;
     return OVERHEAD_BYTES_MAX + channel.length + data.length;
   }
@@ -105,20 +106,22 @@ export function peerMessageBytesMax(message: PeerMessage, scratch: PbfWriter): n
   return scratch.pos + WRITER_AHEAD_BYTES;
 }
 
-/** Encodes a message as a frame body. */
-export function writePeerMessage(message: PeerMessage, writer: ProtoWriter): void {
-  if (message.kind === "forward") writeForward(message, writer);
-  else if (message.kind === "forwardReply") writeForwardReply(message, writer);
-  else if (message.kind === "snapshotChunk") writeSnapshotChunk(message, writer);
+/** Encodes a message as a frame body, and returns the type of the frame. */
+export function writePeerMessage(message: PeerMessage, writer: ProtoWriter): number {
+  const { kind } = message;
+  if (kind === "forward") return writeForward(message, writer);
+  if (kind === "forwardReply") return writeForwardReply(message, writer);
+  if (kind === "snapshotChunk") writeSnapshotChunk(message, writer);
   else writeRare(message, writer);
+  return frameTypeOf(kind);
 }
 
 /**
  * Decodes the message from the position of `reader` up to `end`.
  *
  * @param type The frame type.
- * @returns The message, or null if `type` is not a message type. Byte fields are views of the
- *   reader's buffer.
+ * @returns The message, or null if `type` is not a message type. Byte fields are valid only
+ *   until the next message is read.
  * @throws MalformedMessage, or an error from pbf.
  */
 export function readPeerMessage(
@@ -126,19 +129,13 @@ export function readPeerMessage(
   reader: ProtoReader,
   end: number,
 ): PeerMessage | null {
-  switch (type) {
-    case FrameType.forward:
-      return readForward(reader, end);
-    case FrameType.forwardReply:
-      return readForwardReply(reader, end);
-    case FrameType.snapshotChunk:
-      return readSnapshotChunk(reader, end);
-    default:
-      return readRare(type, reader, end);
-  }
+  if (type === FrameType.forward) return readForward(reader, end);
+  if (type === FrameType.forwardReply) return readForwardReply(reader, end);
+  if (type === FrameType.snapshotChunk) return readSnapshotChunk(reader, end);
+  return readRare(type, reader, end);
 }
 
-function writeForward(message: Forward, writer: ProtoWriter): void {
+function writeForward(message: Forward, writer: ProtoWriter): number {
   writer.writeNumbers([
     message.request,
     message.shard,
@@ -152,7 +149,8 @@ function writeForward(message: Forward, writer: ProtoWriter): void {
     message.term,
     message.hlcMs,
   ]);
-  writer.writeBytesField(PAYLOAD_FIELD, message.operation);
+  writer.writePayload(PAYLOAD_FIELD, message.operation);
+  return FrameType.forward;
 }
 
 function readForward(reader: ProtoReader, end: number): Forward {
@@ -175,9 +173,10 @@ function readForward(reader: ProtoReader, end: number): Forward {
   };
 }
 
-function writeForwardReply(message: ForwardReply, writer: ProtoWriter): void {
+function writeForwardReply(message: ForwardReply, writer: ProtoWriter): number {
   writer.writeNumbers([message.request, message.outcome, message.leader, message.hlcMs]);
-  writer.writeBytesField(PAYLOAD_FIELD, message.reply);
+  writer.writePayload(PAYLOAD_FIELD, message.reply);
+  return FrameType.forwardReply;
 }
 
 function readForwardReply(reader: ProtoReader, end: number): ForwardReply {
@@ -198,16 +197,13 @@ function readPayload(reader: ProtoReader, end: number, numbers: number[]): Uint8
   let payload = NO_BYTES;
   let field: number;
   while ((field = reader.readNumbers(end, numbers)) !== 0)
-    if (field === PAYLOAD_FIELD) payload = reader.view(end);
+    if (field === PAYLOAD_FIELD) payload = reader.view(end, true);
   return payload;
 }
 
-function writeSnapshotChunk(message: SnapshotChunk, writer: PbfWriter): void {
-  if (message.shard !== 0) writer.writeVarintField(1, message.shard);
-  if (message.stream !== 0) writer.writeVarintField(2, message.stream);
-  if (message.sequence !== 0) writer.writeVarintField(3, message.sequence);
-  if (message.term !== 0) writer.writeVarintField(4, message.term);
-  if (message.last) writer.writeVarintField(5, 1);
+function writeSnapshotChunk(message: SnapshotChunk, writer: ProtoWriter): void {
+  const { shard, stream, sequence, term, last } = message;
+  writer.writeNumbers([shard, stream, sequence, term, Number(last)]);
   if (message.metadata !== null)
     writer.writeMessage(6, wire.writeSnapshotMetadata, message.metadata);
   if (message.totalBytes !== 0) writer.writeVarintField(7, message.totalBytes);
@@ -216,28 +212,30 @@ function writeSnapshotChunk(message: SnapshotChunk, writer: PbfWriter): void {
 }
 
 function readSnapshotChunk(reader: ProtoReader, end: number): SnapshotChunk {
-  let shard = 0;
-  let stream = 0;
-  let sequence = 0;
-  let term = 0;
-  let last = false;
+  const fields = CHUNK_NUMBERS.slice();
   let metadata: SnapshotChunk["metadata"] = null;
   let totalBytes = 0;
   let indexMin = 0;
   let data = NO_BYTES;
-  for (let field = reader.readFieldNumber(end); field !== 0; field = reader.readFieldNumber(end)) {
-    if (field === 1) shard = reader.readSafeInteger();
-    else if (field === 2) stream = reader.readSafeInteger();
-    else if (field === 3) sequence = reader.readSafeInteger();
-    else if (field === 4) term = reader.readSafeInteger();
-    else if (field === 5) last = reader.readFlag();
-    else if (field === 6) metadata = readSnapshotMetadata(reader, reader.valueEnd(end));
+  let field: number;
+  while ((field = reader.readNumbers(end, fields)) !== 0) {
+    if (field === 6) metadata = readSnapshotMetadata(reader, reader.valueEnd(end));
     else if (field === 7) totalBytes = reader.readSafeInteger();
     else if (field === 8) indexMin = reader.readSafeInteger();
     else if (field === 15) data = reader.view(end);
   }
+  const [, shard = 0, stream = 0, sequence = 0, term = 0] = fields;
   const first = { metadata, totalBytes, indexMin };
-  return { kind: "snapshotChunk", shard, stream, sequence, term, last, ...first, data };
+  return {
+    kind: "snapshotChunk",
+    shard,
+    stream,
+    sequence,
+    term,
+    last: fields[5] !== 0,
+    ...first,
+    data,
+  };
 }
 
 function writeRare(message: RareMessage, writer: PbfWriter): void {

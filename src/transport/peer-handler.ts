@@ -1,23 +1,13 @@
 // The interface through which the transport delivers messages and connection events to the cluster
 // layer.
-import type {
-  AdminReply,
-  AdminRequest,
-  BootstrapReply,
-  BootstrapRequest,
-  JoinReply,
-  JoinRequest,
-  NodeId,
-  PeerMessage,
-  RaftMessage,
-  ShardId,
-  StatusReply,
-  StatusRequest,
-} from "./peer-message.ts";
+import type { NodeId, PeerMessage, RaftMessage, RareMessage, ShardId } from "./peer-message.ts";
+
+/** The purposes of calls. Each has a kind of request and a kind of reply. */
+export const CALLS = ["join", "bootstrap", "status", "admin"] as const;
 
 /** A request that uses a dedicated connection (a call). Neither node has to be a member. */
-export type CallRequest = JoinRequest | BootstrapRequest | StatusRequest | AdminRequest;
-export type CallReply = JoinReply | BootstrapReply | StatusReply | AdminReply;
+export type CallRequest = RareMessage<`${(typeof CALLS)[number]}Request`>;
+export type CallReply = RareMessage<`${(typeof CALLS)[number]}Reply`>;
 /** The messages that cluster members exchange over their control and bulk connections. */
 export type MemberMessage = Exclude<PeerMessage, CallRequest | CallReply>;
 

@@ -68,110 +68,54 @@ export interface SnapshotChunk {
 }
 
 /** A client's operation, forwarded to the leader of its shard. */
-export interface Forward {
+export interface Forward extends wire.Forward {
   readonly kind: "forward";
-  /** Identifies the request among those of the sending node. The reply repeats it. */
-  readonly request: number;
-  readonly shard: ShardId;
-  readonly session: number;
-  readonly sequence: number;
-  /** The client has received the reply to every operation below this sequence number. */
-  readonly acknowledged: number;
-  /** The RESP version in which to encode the reply: 2 or 3. */
-  readonly protocol: number;
-  readonly database: number;
-  /** Bit flags. See proto/kvorum.proto. */
-  readonly flags: number;
-  /**
-   * The shard's epoch, which increases when slots leave it, when the operation was routed. 0 in
-   * clusters that were never sharded.
-   */
-  readonly epoch: number;
-  /** The term in which the sender believes the receiver to be leader. 0 from older releases. */
-  readonly term: number;
-  /** The sender's latest hybrid logical timestamp. */
-  readonly hlcMs: number;
   readonly operation: Uint8Array;
 }
 
-/** The leader's reply to a {@link Forward}. */
-export interface ForwardReply {
+/** The leader's reply to a {@link Forward}. An unknown outcome is treated as "uncertain". */
+export interface ForwardReply extends wire.ForwardReply {
   readonly kind: "forwardReply";
-  readonly request: number;
-  /** A `ForwardOutcome` from generated/messages.ts. An unknown value is treated as "uncertain". */
-  readonly outcome: number;
-  readonly leader: NodeId;
-  /** The sender's latest hybrid logical timestamp. */
-  readonly hlcMs: number;
   readonly reply: Uint8Array;
 }
 
-/** One part of a long reply to a {@link Forward}. It is sent on the bulk connection. */
-export type ForwardPart = { readonly kind: "forwardPart" } & wire.ForwardPart;
+type Wire = typeof wire;
+type ConnectionFrame = "unused" | "ping" | "pong" | "fragmentFirst" | "fragmentNext";
+type Handwritten = SnapshotChunk | Forward | ForwardReply;
+type RareKind = Exclude<
+  keyof Wire["FrameType"],
+  ConnectionFrame | "raftMessage" | Handwritten["kind"]
+>;
 
-/** This and the following messages are infrequent enough to use the generated codecs. */
-export type SnapshotStatus = { readonly kind: "snapshotStatus" } & wire.SnapshotStatus;
-export type NodeHeartbeat = { readonly kind: "nodeHeartbeat" } & wire.NodeHeartbeat;
-export type JoinRequest = { readonly kind: "joinRequest" } & wire.JoinRequest;
-export type JoinReply = { readonly kind: "joinReply" } & wire.JoinReply;
-export type BootstrapRequest = { readonly kind: "bootstrapRequest" } & wire.BootstrapRequest;
-export type BootstrapReply = { readonly kind: "bootstrapReply" } & wire.BootstrapReply;
-export type StatusRequest = { readonly kind: "statusRequest" } & wire.StatusRequest;
-export type StatusReply = { readonly kind: "statusReply" } & wire.StatusReply;
-export type AdminRequest = { readonly kind: "adminRequest" } & wire.AdminRequest;
-export type AdminReply = { readonly kind: "adminReply" } & wire.AdminReply;
-export type ChannelMessage = { readonly kind: "channelMessage" } & wire.ChannelMessage;
-export type ChannelInterest = { readonly kind: "channelInterest" } & wire.ChannelInterest;
-export type ChannelInterestAck = {
-  readonly kind: "channelInterestAck";
-} & wire.ChannelInterestAck;
-export type ShardWatch = { readonly kind: "shardWatch" } & wire.ShardWatch;
-export type KeyUpdate = { readonly kind: "keyUpdate" } & wire.KeyUpdate;
-export type QuiescentShards = { readonly kind: "quiescentShards" } & wire.QuiescentShards;
-export type AccessSync = { readonly kind: "accessSync" } & wire.AccessSync;
-export type LeaderQuery = { readonly kind: "leaderQuery" } & wire.LeaderQuery;
-export type LeaderQueryReply = { readonly kind: "leaderQueryReply" } & wire.LeaderQueryReply;
-export type NodeLoad = { readonly kind: "nodeLoad" } & wire.NodeLoad;
-export type ForwardsPending = { readonly kind: "forwardsPending" } & wire.ForwardsPending;
-export type ForwardsCanceled = { readonly kind: "forwardsCanceled" } & wire.ForwardsCanceled;
-export type TimestampQuery = { readonly kind: "timestampQuery" } & wire.TimestampQuery;
-export type FeedRequest = { readonly kind: "feedRequest" } & wire.FeedRequest;
-export type FeedReply = { readonly kind: "feedReply" } & wire.FeedReply;
-export type RepairRequest = { readonly kind: "repairRequest" } & wire.RepairRequest;
-export type RepairReply = { readonly kind: "repairReply" } & wire.RepairReply;
-export type ShardUpdate = { readonly kind: "shardUpdate" } & wire.ShardUpdate;
+/** The messages that are infrequent enough to use the generated codecs, by their frame types. */
+export type RareMessage<Kind extends RareKind = RareKind> = {
+  [Each in Kind]: { readonly kind: Each } & ReturnType<Wire[`read${Capitalize<Each>}`]>;
+}[Kind];
+
+export type SnapshotStatus = RareMessage<"snapshotStatus">;
+export type JoinRequest = RareMessage<"joinRequest">;
+export type JoinReply = RareMessage<"joinReply">;
+export type BootstrapRequest = RareMessage<"bootstrapRequest">;
+export type BootstrapReply = RareMessage<"bootstrapReply">;
+export type StatusRequest = RareMessage<"statusRequest">;
+export type StatusReply = RareMessage<"statusReply">;
+export type AdminRequest = RareMessage<"adminRequest">;
+export type AdminReply = RareMessage<"adminReply">;
+export type ChannelMessage = RareMessage<"channelMessage">;
+export type ChannelInterest = RareMessage<"channelInterest">;
+export type ShardWatch = RareMessage<"shardWatch">;
+export type KeyUpdate = RareMessage<"keyUpdate">;
+export type QuiescentShards = RareMessage<"quiescentShards">;
+export type AccessSync = RareMessage<"accessSync">;
+export type LeaderQuery = RareMessage<"leaderQuery">;
+export type LeaderQueryReply = RareMessage<"leaderQueryReply">;
+export type NodeLoad = RareMessage<"nodeLoad">;
+export type TimestampQuery = RareMessage<"timestampQuery">;
+export type FeedRequest = RareMessage<"feedRequest">;
+export type FeedReply = RareMessage<"feedReply">;
+export type RepairRequest = RareMessage<"repairRequest">;
+export type RepairReply = RareMessage<"repairReply">;
+export type ShardUpdate = RareMessage<"shardUpdate">;
 
 /** All messages except Raft messages, which have a separate code path. */
-export type PeerMessage =
-  | SnapshotChunk
-  | SnapshotStatus
-  | Forward
-  | ForwardReply
-  | ForwardPart
-  | ForwardsPending
-  | ForwardsCanceled
-  | NodeHeartbeat
-  | JoinRequest
-  | JoinReply
-  | BootstrapRequest
-  | BootstrapReply
-  | StatusRequest
-  | StatusReply
-  | AdminRequest
-  | AdminReply
-  | ChannelMessage
-  | ChannelInterest
-  | ChannelInterestAck
-  | ShardUpdate
-  | ShardWatch
-  | NodeLoad
-  | AccessSync
-  | TimestampQuery
-  | QuiescentShards
-  | LeaderQuery
-  | LeaderQueryReply
-  | FeedRequest
-  | FeedReply
-  | RepairRequest
-  | RepairReply
-  | KeyUpdate;
+export type PeerMessage = Handwritten | RareMessage;

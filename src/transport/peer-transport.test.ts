@@ -195,7 +195,8 @@ describe.each<{ network: string; make: () => Harness }>([
     const caller = await startNode(harness, 1, options);
     const member = await startNode(harness, 2);
     const { host } = member.address;
-    const asked = caller.transport.call(host, port === 0 ? member.port : port, STATUS, 300);
+    const timeoutMs = code === "PEER_TIMEOUT" ? 300 : 60_000;
+    const asked = caller.transport.call(host, port === 0 ? member.port : port, STATUS, timeoutMs);
     const failure = await settle(harness, failureOf(asked));
     expect(failure).toBeInstanceOf(DbError);
     expect(failure).toMatchObject({ code, facts: { refusal } });

@@ -180,7 +180,7 @@ export class LogHistory {
       record.start(bytes, view, payloadAt, frame.payloadBytes);
       while (record.next()) entryIndex.add(record);
     };
-    entryIndex.end = await this.#visit(segment, onFrame, entryIndex.end, position);
+    entryIndex.end = await this.#visit(segment, onFrame, entryIndex.end, position, true);
     const { offset, sequence } = entryIndex.end;
     const isWhole =
       position === END_UNKNOWN ? sequence === next?.header.firstSequence : offset === position;
@@ -219,14 +219,15 @@ export class LogHistory {
     onFrame: FrameVisitor,
     from: FramePosition,
     end: number,
+    reuse = false,
   ): Promise<FramePosition> {
     this.#currentSegment = segment;
     const file = await this.#fileQueue.run(() => this.#disk.open(segment.path, { mode: "read" }));
     try {
       const bytes = await this.#fileQueue.run(() => file.size());
       const reader = new SegmentReader(this.#fileQueue.wrapReads(file), bytes);
-      const { offset, nextSequence } = await reader.visit(segment.header, onFrame, end, from);
-      return { offset, sequence: nextSequence };
+      const reached = await reader.visit(segment.header, onFrame, end, from, reuse);
+      return { offset: reached.offset, sequence: reached.nextSequence };
     } finally {
       await file.close();
     }

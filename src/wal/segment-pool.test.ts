@@ -28,3 +28,32 @@ test("files that return during a check of a full disk become spares", async () =
   for (const path of retained.splice(1)) void pool.recycle(path);
   expect(await world.runUntil(() => pool.readyCount > 0, 5_000)).toBe(true);
 });
+
+test("preallocation yields to a slowly written WAL, but stays ahead of a fast one", async () => {
+  const segmentBytes = 4 * 1024 * 1024;
+  const msToPrepare = async (walBytesPerPause) => {
+    const world = new SimWorld(1);
+    const process = world.host("a").start();
+    await world.settle(process.disk.makeDirectory("/log"));
+    const scheduler = {
+      after: (ms, callback) => {
+        pool.writtenBytes += walBytesPerPause;
+        return process.scheduler.after(ms, callback);
+      },
+    };
+    const environment = { disk: process.disk, clock: process.clock, scheduler };
+    const events = {
+      onSpareChanged() {},
+      onDiskFull: () => false,
+      onPoolFailed: expect.unreachable,
+    };
+    const pool = new SegmentPool(environment, "/log", { segmentBytes, dsync: true }, events);
+    const startMs = process.clock.monotonicMs();
+    pool.replenish();
+    expect(await world.runUntil(() => pool.isNextPreallocated, 60_000)).toBe(true);
+    return process.clock.monotonicMs() - startMs;
+  };
+  const idleMs = await msToPrepare(0);
+  expect(await msToPrepare(64 * 1024)).toBe(idleMs);
+  expect(await msToPrepare(512)).toBeGreaterThan(4 * idleMs);
+});

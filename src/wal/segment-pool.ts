@@ -24,6 +24,13 @@ const RECYCLED_FILES_MAX = 5;
 const CLEANUP_BURST_MAX = 16;
 /** The size of one write of zeros. It is small because the WAL's writes queue behind it. */
 const PREALLOCATE_CHUNK_BYTES = 256 * 1024;
+/**
+ * Zeros delay the WAL's writes, so they need only be written this many times as fast as the WAL.
+ * The first segment is an eighth of the next one, so a spare is still ready in time.
+ */
+const PREALLOCATE_LEAD = 16;
+/** The longest pause between two writes of zeros, as a multiple of the time that one took. */
+const PREALLOCATE_PAUSES_MAX = 16;
 /** The bytes zeroed in a recycled file: the segment header and the start of the first frame. */
 const ERASED_BYTES = 2 * SECTOR_BYTES;
 const RETRY_MS = 1_000;
@@ -88,6 +95,8 @@ export class SegmentPool {
   freeBytes: number = Number.POSITIVE_INFINITY;
   /** The free space that spares must leave for snapshots, unless writes are waiting. */
   keptBytes = 0;
+  /** The bytes that the WAL has written to its segments. */
+  writtenBytes = 0;
   readonly fileQueue: FileOperationQueue = new FileOperationQueue();
   readonly #disk: Disk;
   readonly #scheduler: Scheduler;
@@ -376,13 +385,21 @@ export class SegmentPool {
       const length = Math.min(this.#zeros.length, end - at);
       const begin = at;
       const beganMs = this.#clock.monotonicMs();
+      const { writtenBytes } = this;
       await this.fileQueue.run(() => this.#writeZeros(file, begin, length));
       at += length;
       this.#preparedBytes = at;
       this.onAllocated(length);
       failpoints.reached?.("pool.zeros.written");
       // Pause as long as the write took, to leave half of the disk time to other writes.
-      await this.#pause(this.#clock.monotonicMs() - beganMs);
+      const tookMs = this.#clock.monotonicMs() - beganMs;
+      await this.#pause(tookMs);
+      if (at >= end) continue;
+      for (let pauses = 1; pauses < PREALLOCATE_PAUSES_MAX; pauses++) {
+        const walBytes = this.writtenBytes - writtenBytes;
+        if (walBytes === 0 || walBytes * PREALLOCATE_LEAD >= length) break;
+        await this.#pause(tookMs);
+      }
     }
     if (!this.#dsync) await this.fileQueue.run(() => syncFile(file));
     return at;

@@ -84,15 +84,17 @@ export class SegmentReader {
    *
    * @param end Frames that start at or after this offset are skipped.
    * @param from The position of the first frame to visit.
+   * @param reuse Whether the bytes of a frame are valid only during its call.
    */
   async visit(
     segment: SegmentHeader,
     onFrame: FrameVisitor,
     end: number = Number.POSITIVE_INFINITY,
     from: FramePosition = { offset: SECTOR_BYTES, sequence: segment.firstSequence },
+    reuse = false,
   ): Promise<SegmentEnd> {
     const limit = Math.min(segment.capacityBytes, this.fileBytes, end);
-    const windows = new WindowReader(this.#file, from.offset, limit);
+    const windows = new WindowReader(this.#file, from.offset, limit, reuse);
     const frame = this.#frame;
     let { offset, sequence } = from;
     try {
@@ -233,8 +235,8 @@ class WindowReader {
   readonly #pieces: AsyncGenerator<Buffer, void, void>;
   #window: FileWindow;
 
-  constructor(file: ReadableFile, from: number, to: number) {
-    this.#pieces = readAhead(file, from, to, WINDOW_BYTES, false);
+  constructor(file: ReadableFile, from: number, to: number, reuse = false) {
+    this.#pieces = readAhead(file, from, to, WINDOW_BYTES, reuse);
     this.#window = windowOf(Buffer.alloc(0), from);
   }
 

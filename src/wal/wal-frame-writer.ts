@@ -373,6 +373,7 @@ export class WalFrameWriter {
     }
     const { unallocatedBytes } = segment;
     segment.moveTo(this.#at + this.#left);
+    this.#pool.writtenBytes += this.#left;
     if (unallocatedBytes > 0) this.#pool.onAllocated(unallocatedBytes - segment.unallocatedBytes);
     if (this.#noSpace && this.#hasPreallocatedSpace) this.#noSpace = false;
     const syncer = this.#syncer;

@@ -9,7 +9,8 @@ import { inheritedEnv } from "../support/program.ts";
 /** The server's command table alone is several times as large. */
 const LOADED_BYTES_MAX = 400 * 1024;
 const LIST_MODULES = `import { registerHooks } from "node:module";
-registerHooks({ load: (url, context, next) => (console.error(url), next(url, context)) });`;
+registerHooks({ load: (url, context, next) => (console.error(url), next(url, context)) });
+process.on("exit", () => console.error(process.moduleLoadList.join("\\n")));`;
 
 const lab = new Lab();
 
@@ -23,8 +24,8 @@ test.each(["cli", "redis-cli"])("kvorum %s PING loads neither the server nor TLS
   const { stdout, stderr } = spawnSync(process.execPath, args, options);
   expect(stdout).toBe("PONG\n");
   const urls = stderr.split("\n");
-  expect(urls).toContain("node:net");
-  expect(urls).not.toContain("node:tls");
+  expect(urls).toContain("NativeModule net");
+  expect(urls).not.toContain("NativeModule tls");
   const files = urls.filter((url) => url.startsWith("file:"));
   const bytes = files.reduce((sum, url) => sum + statSync(new URL(url)).size, 0);
   expect(bytes).toBeLessThan(LOADED_BYTES_MAX);

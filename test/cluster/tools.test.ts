@@ -40,9 +40,9 @@ test("node transfer moves leadership only after confirmation", () => {
   const planned = run(`node transfer -p ${port} --dry-run`);
   const leader = /dry run: node .* leads instead of node (\d)/.exec(planned)![1]!;
   const done = run(`node transfer -p ${port} --yes`);
-  const next = new RegExp(`done: node (\\d) \\(127.* leads instead of node ${leader}`).exec(
-    done,
-  )![1]!;
+  const moved = new RegExp(`done: node (\\d) \\(127.* leads instead of node ${leader}`);
+  expect(done).toMatch(moved);
+  const next = moved.exec(done)![1]!;
   expect(next).not.toBe(leader);
   expect(JSON.parse(run(`node list -p ${port} --json`))).toMatchObject({ leader: Number(next) });
 });

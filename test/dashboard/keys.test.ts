@@ -41,7 +41,7 @@ describe.skipIf(lacksBrowser)("the Keys page", () => {
     keys = new KeysPage(page, url);
   });
   beforeEach(async () => {
-    await page.unrouteAll();
+    await page.unrouteAll({ behavior: "wait" });
     await page.goto("about:blank");
     await db.command("FLUSHALL");
   });

@@ -9,6 +9,7 @@ import { ServerTester, type TestClient } from "../../src/server/testing/server-t
 import { Broadcasts } from "../../src/server/features/tracking/broadcasts.ts";
 import type { TrackedClient } from "../../src/server/features/tracking/tracked-client.ts";
 import { TrackedKeys } from "../../src/server/features/tracking/tracked-keys.ts";
+import { ShardKeyspace } from "../../src/storage/shard-keyspace.ts";
 
 const FEW = 100;
 const TIMES = 8;
@@ -102,7 +103,13 @@ const table: readonly CostCase[] = [
     before: (_client, n, tester) => words(n, () => (tester.connect(), "")),
     line: (n) => ["CLIENT", "KILL", ...words(n, (at) => ["ID", String(at + 10_000)])],
   },
-  { what: "WATCH of many keys", line: (n) => ["WATCH", ...words(n, name)] },
+  {
+    what: "WATCH of many keys",
+    before: (_client, _n, { backend }) => {
+      backend.keyspace = new ShardKeyspace({ seed0: 1, seed1: 2 });
+    },
+    line: (n) => ["WATCH", ...words(n, name)],
+  },
   {
     what: "ACL SETUSER with many keys",
     line: (n) => ["ACL", "SETUSER", "ann", ...words(n, (at) => `~${name(at)}`)],

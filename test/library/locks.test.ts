@@ -143,3 +143,14 @@ test("a rate limit reports the remaining quota and when to retry", async () => {
     });
   }
 });
+
+test.runIf(defaultNodes === 1)("free locks need no connections of their own", async () => {
+  await using own = await connect(`kvorum://${address}`);
+  const accepted = async (): Promise<string> =>
+    /total_connections_received:\d+/.exec(String(await own.command("INFO", "stats")))![0];
+  const before = await accepted();
+  const locks = await Promise.all(Array.from({ length: 50 }, (_, at) => own.lock(`free ${at}`)));
+  await Promise.all(locks.map((lock) => lock.release()));
+  await expect(own.lock("free 0").then(() => own.lock("free 0"))).rejects.toThrow("another holder");
+  expect(await accepted()).toBe(before);
+});

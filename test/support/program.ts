@@ -34,6 +34,8 @@ export const inheritedEnv: NodeJS.ProcessEnv = Object.fromEntries(
 
 /** A child process that is running or has exited. */
 export class Program {
+  /** The processes that have not exited, oldest first. */
+  static readonly running: Set<Program> = new Set();
   readonly pid: number;
   readonly exited: Promise<ExitStatus>;
   /** Standard output and standard error, interleaved in the order of arrival. */
@@ -53,6 +55,7 @@ export class Program {
     if (child.pid === undefined) throw new Error(`cannot start ${command}`);
     this.#child = child;
     this.pid = child.pid;
+    Program.running.add(this);
     for (const stream of [child.stdout, child.stderr]) {
       const decoder = new StringDecoder("utf8");
       stream.on("data", (bytes: Buffer) => {
@@ -146,6 +149,7 @@ export class Program {
   }
 
   #onExit(): void {
+    Program.running.delete(this);
     for (const waiter of this.#waiters) {
       waiter.reject(this.#failure(`ended before it printed ${waiter.pattern.source}`));
     }

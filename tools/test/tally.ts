@@ -1,7 +1,7 @@
 // Counts the results of a test run and formats its closing summary.
 import type { FileResult } from "./reporter.ts";
 
-const FAILURE_LINES_MAX = 30;
+const FAILURE_LINES_MAX = 40;
 const SLOWEST_FILES = 20;
 
 /** The totals of a run. */

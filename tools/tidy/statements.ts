@@ -10,15 +10,19 @@ import {
   type Source,
 } from "./source.ts";
 
+/** The entry points of the package, and of code that is loaded on demand. */
+const ENTRIES = new Set(["src/index.ts", "src/cluster/search/engine.ts"]);
+
 /** Checks re-exports in src/ and `catch` blocks in product code. */
 export function checkStatements(sources: readonly Source[]): TidyFinding[] {
-  const modules = sources.filter(({ path }) => path.startsWith("src/") && path !== "src/index.ts");
+  const modules = sources.filter(({ path }) => path.startsWith("src/") && !ENTRIES.has(path));
   const catching = sources.filter(({ path, text }) => isProduct(path) && text.includes("catch"));
   return [...modules.flatMap(checkReExports), ...catching.flatMap(checkCatches)];
 }
 
 function checkReExports(source: Source): TidyFinding[] {
-  const message = "only src/index.ts may re-export; import the name from the file that declares it";
+  const message =
+    "only an entry point may re-export; import the name from the file that declares it";
   return children(source.program, "body")
     .filter((node) => node.type.startsWith("Export") && node["source"])
     .map((node) => findingAt(source, node.start, message));

@@ -10,12 +10,11 @@ import type { Disk } from "../../platform/disk.ts";
 import { type Entry, EntryType } from "../../raft/types.ts";
 import { SPLIT_TERM, splitIn } from "../../replica/apply/split-state.ts";
 import { SnapshotStore } from "../../replica/snapshots/snapshot-store.ts";
-import { SnapshotInstaller } from "../../replica/snapshots/snapshot-manager.ts";
 import { findLog } from "../../wal/recovery.ts";
 import { replay } from "../../wal/replay.ts";
 import type { ReplayFiles } from "../first-states.ts";
 import { copyFiles } from "../new-node.ts";
-import { openValues, OfflineShard, type StateHost } from "../offline-shard.ts";
+import { OfflineShard, type StateHost } from "../offline-shard.ts";
 import type { OpenShard, RestorableShard } from "./shard-survey.ts";
 
 /** The memory usage is checked after this many bytes of the log. */
@@ -176,19 +175,11 @@ export class StoredReplica implements RestorableShard {
       const from = { disk, path: `${path}/values/shard-${shard}`, owner: this.#owner };
       await copyFiles(host.disk, from, valueDirectory, files.copies);
     }
-    const values = await openValues(host, valueDirectory);
-    const state = new OfflineShard(host, shard, this.node.identity.hashSeed, values);
-    try {
-      if (index > 0) {
-        const store = new SnapshotStore(disk, host.scheduler, snapshots);
-        const installer = new SnapshotInstaller(state.applier, host.cacheBytes);
-        await store.read(await store.find(index), installer);
-      }
-    } catch (error) {
-      await state.close();
-      throw error;
-    }
-    return state;
+    const store = new SnapshotStore(disk, host.scheduler, snapshots);
+    const { hashSeed } = this.node.identity;
+    return OfflineShard.open(host, shard, hashSeed, valueDirectory, async (installer) => {
+      if (index > 0) await store.read(await store.find(index), installer);
+    });
   }
 
   /** Saves the first states of all targets of the split at `index`, if the log has that split. */
@@ -197,16 +188,12 @@ export class StoredReplica implements RestorableShard {
     const split = entry?.type === EntryType.normal ? splitIn(entry.data) : null;
     if (entry === undefined || split === null) return;
     const { firstStates } = files;
-    const state = await this.#load(hasValues ? firstStates.newValueDirectory() : null, files);
-    try {
-      await this.#applyLog(state, () => {}, index - 1);
-      const targets = split.targets.map(({ shard }) => shard);
-      await firstStates.split(state, targets, () =>
-        state.applier.apply(index, entry.term, entry.data, null),
-      );
-    } finally {
-      await state.close();
-    }
+    await using state = await this.#load(hasValues ? firstStates.newValueDirectory() : null, files);
+    await this.#applyLog(state, () => {}, index - 1);
+    const targets = split.targets.map(({ shard }) => shard);
+    await firstStates.split(state, targets, () =>
+      state.applier.apply(index, entry.term, entry.data, null),
+    );
   }
 
   async #applyLog(state: OfflineShard, onCommitted: () => void, last: number): Promise<void> {

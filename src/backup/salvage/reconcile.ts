@@ -88,16 +88,12 @@ async function addShard(
 ): Promise<void> {
   const source = decisions.surveys.get(shard)?.source;
   const opened = await source?.open(cluster.valueDirectoryOf(shard), cluster.files);
-  const state = opened?.state ?? (await cluster.emptyShard(shard));
-  try {
-    const repair = new ShardRepair(shard, decisions);
-    state.applier.observe(repair);
-    await opened?.applyLog(() => {});
-    state.applier.observe(null);
-    await cluster.add(state, timeMs, repair);
-  } finally {
-    await state.close();
-  }
+  await using state = opened?.state ?? (await cluster.emptyShard(shard));
+  const repair = new ShardRepair(shard, decisions);
+  state.applier.observe(repair);
+  await opened?.applyLog(() => {});
+  state.applier.observe(null);
+  await cluster.add(state, timeMs, repair);
 }
 
 /** The shards of the plan, and newer ones that only other shards have a record of. */

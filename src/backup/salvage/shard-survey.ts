@@ -78,38 +78,35 @@ export async function surveyShard(
   lower: readonly ShardSurvey[],
 ): Promise<ShardSurvey> {
   const { shard } = source;
-  const { state, applyLog } = await source.open(cluster.valueDirectoryOf(shard), cluster.files);
-  try {
-    const { applier } = state;
-    const { keyspace } = applier;
-    const here = (): LogPoint => {
-      const { appliedIndex: index, hlcMs } = applier;
-      return { index, hlcMs, lastMigration: keyspace.ownership.lastMigration };
-    };
-    const awaited = new Set(lower.flatMap(({ openTxns }) => [...openTxns]));
-    const recorder = new StepRecorder(applier, awaited);
-    const snapshot = here();
-    let committed = snapshot;
-    applier.observe(recorder);
-    await applyLog(() => {
-      committed = here();
-    });
-    return {
-      shard,
-      source,
-      snapshot,
-      committed,
-      end: here(),
-      clockMs: applier.timeMs,
-      fencesAhead: fencesAhead(applier, cluster.host.clock.wallMs()),
-      ownership: keyspace.ownership,
-      hasEnded: hasEnded(keyspace),
-      openTxns: new Set(preparedTxns(keyspace).map(txnName)),
-      steps: recorder.steps,
-      plan: decodePlan(readSystemValue(keyspace, PLAN_NAME)),
-      members: decodeMemberList(applier.members).members.map(({ id }) => id),
-    };
-  } finally {
-    await state.close();
-  }
+  const opened = await source.open(cluster.valueDirectoryOf(shard), cluster.files);
+  await using state = opened.state;
+  const { applier } = state;
+  const { keyspace } = applier;
+  const here = (): LogPoint => {
+    const { appliedIndex: index, hlcMs } = applier;
+    return { index, hlcMs, lastMigration: keyspace.ownership.lastMigration };
+  };
+  const awaited = new Set(lower.flatMap(({ openTxns }) => [...openTxns]));
+  const recorder = new StepRecorder(applier, awaited);
+  const snapshot = here();
+  let committed = snapshot;
+  applier.observe(recorder);
+  await opened.applyLog(() => {
+    committed = here();
+  });
+  return {
+    shard,
+    source,
+    snapshot,
+    committed,
+    end: here(),
+    clockMs: applier.timeMs,
+    fencesAhead: fencesAhead(applier, cluster.host.clock.wallMs()),
+    ownership: keyspace.ownership,
+    hasEnded: hasEnded(keyspace),
+    openTxns: new Set(preparedTxns(keyspace).map(txnName)),
+    steps: recorder.steps,
+    plan: decodePlan(readSystemValue(keyspace, PLAN_NAME)),
+    members: decodeMemberList(applier.members).members.map(({ id }) => id),
+  };
 }

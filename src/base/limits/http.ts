@@ -44,7 +44,7 @@ export const httpLimits: Record<HttpLimit, Limit> = {
   httpJsonBytesMax: {
     value: 96 * MIB,
     unit: "bytes",
-    description: "Size of the strings in a JSON response, in which a control character takes 6.",
+    description: "Size of a JSON response, in which a control character takes 6 bytes.",
     whenExceeded:
       "A read is rejected with status 413. A write has run, and fails with `UNCERTAIN`.",
   },

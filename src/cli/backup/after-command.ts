@@ -7,6 +7,7 @@ import { setTimeout as pause } from "node:timers/promises";
 import {
   type BackupDirectory,
   LABEL_FILE,
+  numberOfFile,
   recoveryPointFileName,
 } from "../../backup/backup-directory.ts";
 import { Inspection } from "../../backup/inspection.ts";
@@ -123,7 +124,7 @@ export class AfterCommand {
     const isDeleted = (): boolean => !directory.numbers.includes(number);
     let inspection = (this.#inspection ??= await Inspection.of(directory));
     for (const file of filesOf(recoveryPoint)) {
-      if (!includesShared && !directory.wasFetchedFor(file.name, number)) continue;
+      if (!includesShared && numberOfFile(file.name) !== number) continue;
       await this.#runFor(file.name, async (hasFailed) => {
         if (isDeleted()) return true;
         if (hasFailed || inspection.faultOf(file) !== null) {

@@ -48,7 +48,7 @@ const TAKE_BACKUP_FLAGS = ["follow", "partial", "keep", "after"];
 
 /** Adds `kvorum backup` to the program. */
 export function addBackupCommand(program: Command): void {
-  const inspectOption = (flags: string, text: string, others: readonly string[]): Option =>
+  const inspectOption = (flags: string, text: string, ...others: string[]): Option =>
     new Option(flags, text).conflicts([...TAKE_BACKUP_FLAGS, ...others]);
   const command = program
     .command("backup")
@@ -76,37 +76,34 @@ export function addBackupCommand(program: Command): void {
         "directory)",
     )
     .addOption(
-      inspectOption("--list", "list the times that can be restored", ["check"]).default(false),
+      inspectOption("--list", "list the times that can be restored", "check").default(false),
+    )
+    .addOption(
+      inspectOption("--check", "read all files and verify that none is corrupt or missing").default(
+        false,
+      ),
     )
     .addOption(
       inspectOption(
-        "--check",
-        "read all files and verify that none is corrupt or missing",
-        [],
-      ).default(false),
-    )
-    .addOption(
-      inspectOption("--new-key <file>", "generate an encryption key for --key-file", [
+        "--new-key <file>",
+        "generate an encryption key for --key-file",
         "list",
         "check",
-      ]),
+      ),
     )
     .addHelpText("after", EXAMPLES);
-  addBackupStoreFlags(command);
-  const historyOptions = [
-    inspectOption("--history <key>", "show how and when a key changed", [
-      "list",
-      "check",
-      "newKey",
-    ]).argParser(readBytes),
-    new Option(
+  const history = inspectOption("--history <key>", "show how and when a key changed");
+  addBackupStoreFlags(command)
+    .optionsGroup("Key history:")
+    .addOption(history.conflicts(["list", "check", "newKey"]).argParser(readBytes))
+    .option(
       "--since <time>",
       "start time, such as 12:03:07 or '2h ago' (default: the entire backup)",
-    ).argParser((text) => readTime(text)),
-    databaseOption("database of the key (default: 0)"),
-    workOption(),
-  ];
-  for (const option of historyOptions) command.addOption(option.helpGroup("Key history:"));
+      (text) => readTime(text),
+    )
+    .addOption(databaseOption("database of the key (default: 0)"))
+    .addOption(workOption())
+    .optionsGroup("");
   addConnectFlags(command).action(run);
 }
 

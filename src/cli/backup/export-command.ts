@@ -2,13 +2,10 @@
 import { rm } from "node:fs/promises";
 import { join } from "node:path";
 import { type Command, Option } from "commander";
-import { Backup } from "../../backup/backup.ts";
-import type { BackupDirectory } from "../../backup/backup-directory.ts";
 import { timeText } from "../../backup/restore-chain.ts";
 import { DbError } from "../../base/errors.ts";
 import { bytesText } from "../../base/sizes.ts";
 import { NO_EXPIRY } from "../../storage/keyspace.ts";
-import { keepAlive } from "../../platform/system/process-hold.ts";
 import { rejectFlags } from "../arguments.ts";
 import { addConnectFlags, CONNECT_FLAGS, type ConnectFlags } from "../connect-flags.ts";
 import { acceptOmissionsOption, EXIT_INCOMPLETE, omissionExitCode } from "../exit-codes.ts";
@@ -20,13 +17,8 @@ import { expiriesOption, workOption } from "./options.ts";
 import { TemporaryDatabase } from "./temporary-database.ts";
 import { type ExportSummary, exportRdb } from "./rdb-export.ts";
 import { openSource } from "./restore-source.ts";
-import {
-  addBackupStoreFlags,
-  type BackupStoreFlags,
-  openBackup,
-  backupStoreOf,
-} from "./open-store.ts";
-import { backupHostOf, withAdvice } from "./take-backup.ts";
+import { addBackupStoreFlags, type BackupStoreFlags } from "./open-store.ts";
+import { takeTemporaryBackup, withAdvice } from "./take-backup.ts";
 import { readTime } from "./times.ts";
 import { withWorkDirectory } from "./work-directory.ts";
 
@@ -135,25 +127,6 @@ async function run(
   (name === STANDARD_OUTPUT ? process.stderr : process.stdout).write(`${text}\n`);
   if (!outcome.isComplete) process.exitCode = EXIT_INCOMPLETE;
   else if (hasOmissions(outcome)) process.exitCode = omissionExitCode(flags);
-}
-
-/**
- * Takes a temporary backup. The cluster does not record it as its latest backup, because it is
- * deleted right away.
- */
-async function takeTemporaryBackup(
-  directory: string,
-  flags: ExportFlags,
-  progress: ProgressLine,
-): Promise<BackupDirectory> {
-  const host = backupHostOf({ ...flags, follow: false }, progress);
-  const backup = await keepAlive(Backup.open(host, await backupStoreOf(directory, flags)));
-  try {
-    await keepAlive(backup.take());
-  } finally {
-    await backup.close();
-  }
-  return openBackup(directory, flags);
 }
 
 async function write(

@@ -67,14 +67,14 @@ export class ExportFindings {
   }
 
   /** Records the findings of one key. The caller must have begun a read on `context`. */
-  inspect(context: CommandContext, database: number, key: Buffer, ref: Ref): void {
+  inspect(context: CommandContext, database: number, ref: Ref): void {
     const { keyspace } = context;
     const record: RecordFinding = (kind, count) => {
       if (count === 0) return;
       const finding = (this.findings[kind] ??= { count: 0, keyCount: 0, keys: [] });
       finding.count += count;
       if (finding.keyCount++ < limits.exportListedKeysMax)
-        finding.keys.push(keyText(database, key));
+        finding.keys.push(keyText(database, keyspace.keyOf(ref)));
     };
     record("heldExpiries", Number(isDeferred(keyspace.expireAtOf(ref))));
     const type = keyspace.typeOf(ref);
@@ -82,7 +82,7 @@ export class ExportFindings {
       record("rateLimits", Number(isFractionalRate(context, ref)));
       return;
     }
-    const args = argsOf(["", key]);
+    const args = argsOf(["", keyspace.keyOf(ref)]);
     if (type === RecordType.stream) inspectStream(context, args, ref, this.#dumpTarget, record);
     else if (type === RecordType.json) {
       const map = openValue(keyspace.documents, context, args, 1, ref);
@@ -104,8 +104,7 @@ export class ExportFindings {
 function isFractionalRate({ keyspace }: CommandContext, ref: Ref): boolean {
   const length = keyspace.valueLengthOf(ref);
   if (length < RATE_BYTES.min || length > RATE_BYTES.max) return false;
-  const at = keyspace.valueOffsetOf(ref);
-  const value = keyspace.bytesOf(ref).subarray(at, at + length);
+  const value = keyspace.valueBytesOf(ref);
   return FRACTIONAL_RATE.test(Buffer.from(value).toString("latin1"));
 }
 

@@ -7,7 +7,7 @@ import {
   RDB_VERSION_VALKEY,
   RDB_VERSION_WRITTEN,
 } from "../../commands/rdb/rdb-format.ts";
-import { countText, keysText } from "../../import/import-progress.ts";
+import { counted, countText, keysText } from "../../import/import-progress.ts";
 import type { ExportFinding, FindingKind } from "./export-findings.ts";
 import type { ExportSummary } from "./rdb-export.ts";
 
@@ -141,8 +141,4 @@ function readersOf({ version, findings }: ExportOutcome, flags: ReportFlags): st
 function keysLine({ keys, keyCount }: ExportFinding): string {
   const more = keyCount > keys.length ? ` and ${countText(keyCount - keys.length)} more` : "";
   return `  in ${keys.join("; ")}${more}`;
-}
-
-function counted(count: number, one: string, many = `${one}s`): string {
-  return `${countText(count)} ${count === 1 ? one : many}`;
 }

@@ -23,7 +23,7 @@ import { isPositionKey, POSITION_KEY } from "../../import/replay/lanes.ts";
 import { PAGE_KEYS, scan, visitAll } from "../../import/walk.ts";
 import { numberOf } from "../../client/replies.ts";
 import { copySequence } from "./copy-sequence.ts";
-import type { KeyPredicate, TemporaryDatabase } from "./temporary-database.ts";
+import type { KeySelector, TemporaryDatabase } from "./temporary-database.ts";
 
 /** The options of one restore, shared by all its databases. */
 export interface KeyRestoreOptions {
@@ -81,7 +81,8 @@ export class KeyRestorer {
   readonly #newer = new Set<string>();
   /** The locks at the recovery point, by Latin-1 key name. */
   readonly #locks = new Map<string, LockKind>();
-  readonly #filter: KeyPredicate = ({ keyspace }, ref) => this.#isSelected(keyspace.keyOf(ref));
+  readonly #filter: KeySelector<Buffer> = ({ keyspace }, ref) =>
+    this.#isSelected(keyspace.keyOf(ref)) ? Buffer.from(keyspace.keyOf(ref)) : null;
 
   constructor(options: KeyRestoreOptions, database: number) {
     this.#options = options;
@@ -181,18 +182,13 @@ export class KeyRestorer {
 
   /** Deletes the newer keys that {@link survey} found, but none that were created since. */
   async deleteNewer(): Promise<void> {
-    const target = new ServerLink("Kvorum", this.#options.target, this.database);
-    const context = this.#contextOf(target, target);
-    try {
-      for (const names = [...this.#newer]; names.length > 0;) {
-        const keys = names.splice(-PAGE_KEYS).map((name) => Buffer.from(name, "latin1"));
-        await withRetries(context, () =>
-          Promise.all(keys.map((key) => target.call("UNLINK", key))),
-        );
-        this.counts.deleted += keys.length;
-      }
-    } finally {
-      target.close();
+    using target = new ServerLink("Kvorum", this.#options.target, this.database);
+    for (const names = [...this.#newer]; names.length > 0;) {
+      const keys = names.splice(-PAGE_KEYS).map((name) => Buffer.from(name, "latin1"));
+      await withRetries(this.#options, () =>
+        Promise.all(keys.map((key) => target.call("UNLINK", key))),
+      );
+      this.counts.deleted += keys.length;
     }
   }
 
@@ -210,40 +206,29 @@ export class KeyRestorer {
     tempDb: TemporaryDatabase,
     use: (context: ImportContext) => Promise<void>,
   ): Promise<void> {
-    const source = new BackupLink(tempDb.connect(), await hasUnfinishedImport(tempDb));
-    const target = new ServerLink("Kvorum", this.#options.target, this.database);
-    try {
-      await source.call("SELECT", String(this.database));
-      await use({
-        ...this.#contextOf(source, target),
-        isLock: (key) => this.#locks.has(key.toString("latin1")),
-        copyLocal: async (copy) =>
-          copySequence(await tempDb.keyspaceOf(copy.key), this.database, copy),
-      });
-    } finally {
-      source.close();
-      target.close();
-    }
-  }
-
-  #contextOf(source: ServerLink, target: ServerLink): ImportContext {
-    const { signal, onWait } = this.#options;
-    return { source, target, signal, onWait, onPage: () => {} };
+    using source = new BackupLink(tempDb.connect(), await hasUnfinishedImport(tempDb));
+    using target = new ServerLink("Kvorum", this.#options.target, this.database);
+    await source.call("SELECT", String(this.database));
+    await use({
+      ...this.#options,
+      source,
+      target,
+      onPage: () => {},
+      isLock: (key) => this.#locks.has(key.toString("latin1")),
+      copyLocal: async (copy) =>
+        copySequence(await tempDb.keyspaceOf(copy.key), this.database, copy),
+    });
   }
 }
 
 /** Whether the backup was taken during `import --follow`, which postpones all expiries. */
 async function hasUnfinishedImport(tempDb: TemporaryDatabase): Promise<boolean> {
-  const link = new BackupLink(tempDb.connect(), false);
-  try {
-    for (let database = 0; database < DATABASE_COUNT; database++) {
-      await link.call("SELECT", String(database));
-      if (numberOf(await link.call("EXISTS", POSITION_KEY)) === 1) return true;
-    }
-    return false;
-  } finally {
-    link.close();
+  using link = new BackupLink(tempDb.connect(), false);
+  for (let database = 0; database < DATABASE_COUNT; database++) {
+    await link.call("SELECT", String(database));
+    if (numberOf(await link.call("EXISTS", POSITION_KEY)) === 1) return true;
   }
+  return false;
 }
 
 /** Whether a key is past its expiration time and exists only because an import postponed it. */

@@ -7,6 +7,7 @@ import type { RestoreHost } from "../../backup/restore.ts";
 import { type BackupStore, isBucketUrl } from "../../backup/backup-store.ts";
 import { DirectoryStore } from "../../backup/directory-store.ts";
 import { defaultCacheBytes } from "../../bootstrap/process-meter.ts";
+import { setBulkLoading, setV8Options } from "../../daemon/config/v8-options.ts";
 import { nodeClock } from "../../platform/system/node-clock.ts";
 import { NodeDisk } from "../../platform/system/node-disk.ts";
 import { nodeRandom } from "../../platform/system/node-random.ts";
@@ -58,8 +59,10 @@ export async function openBackup(
   return BackupDirectory.open(await backupStoreOf(directory, flags));
 }
 
-/** Returns the platform services of this host that a restore needs. */
+/** Tunes this process for off-heap data, and returns the platform services that a restore needs. */
 export function restoreHost(): RestoreHost {
+  setV8Options();
+  setBulkLoading();
   const [clock, scheduler, random] = [nodeClock, nodeScheduler, nodeRandom];
   return { disk: new NodeDisk(), clock, scheduler, random, cacheBytes: defaultCacheBytes(1) };
 }

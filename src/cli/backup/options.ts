@@ -3,6 +3,7 @@ import { InvalidArgumentError, Option } from "commander";
 import { SLOT_COUNT } from "../../base/slot.ts";
 import type { SlotRange } from "../../cluster/rebalance/shard-plan.ts";
 import { DATABASE_COUNT } from "../../storage/keyspace.ts";
+import { numberParser } from "../arguments.ts";
 
 /** `--expiries`: whether keys keep their expiration times or their remaining TTLs. */
 export function expiriesOption(): Option {
@@ -22,12 +23,9 @@ export function workOption(): Option {
 
 /** `--db`: a database number. `text` is the help text. */
 export function databaseOption(text: string): Option {
-  return new Option("--db <number>", text).argParser((given) => {
-    if (/^\d+$/.test(given) && Number(given) < DATABASE_COUNT) return Number(given);
-    throw new InvalidArgumentError(
-      `The database must be a number from 0 to ${DATABASE_COUNT - 1}.`,
-    );
-  });
+  const message = `The database must be a number from 0 to ${DATABASE_COUNT - 1}.`;
+  const parser = numberParser(message, /^\d+$/, 0, DATABASE_COUNT - 1);
+  return new Option("--db <number>", text).argParser(parser);
 }
 
 /** `--slots`: a list of hash slots and slot ranges, separated by commas or spaces. */

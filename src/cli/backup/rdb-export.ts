@@ -17,7 +17,7 @@ import { DATABASE_COUNT, RecordType, type Ref } from "../../storage/keyspace.ts"
 import type { ShardState } from "../../replica/apply/applier.ts";
 import { itemsOf, textOf } from "../../resp/reply-reader.ts";
 import { ExportFindings, type Findings } from "./export-findings.ts";
-import type { KeyPredicate, TemporaryDatabase } from "./temporary-database.ts";
+import type { KeySelector, TemporaryDatabase } from "./temporary-database.ts";
 
 /** A summary of the written file. */
 export interface ExportSummary {
@@ -46,9 +46,14 @@ export interface ExportTarget {
   readonly onProgress: (keys: number, bytes: number) => void;
 }
 
+/** Only the memory engine keeps the records of a batch in place while its values are read. */
+const EVERY_KEY: KeySelector<Ref | Buffer> = ({ keyspace }, ref) =>
+  keyspace.disk === null ? ref : Buffer.from(keyspace.keyOf(ref));
 /** Selects the keys that may require more than the oldest RDB version. */
-const MAY_NEED_NEWER_FORMAT: KeyPredicate = ({ keyspace }, ref) =>
-  keyspace.typeOf(ref) === RecordType.stream || keyspace.hasExpiringElements(ref);
+const MAY_NEED_NEWER_FORMAT: typeof EVERY_KEY = (state, ref) =>
+  state.keyspace.typeOf(ref) === RecordType.stream || state.keyspace.hasExpiringElements(ref)
+    ? EVERY_KEY(state, ref)
+    : null;
 
 /** Writes the file in the lowest RDB version that can represent the data. */
 export async function exportRdb(
@@ -62,18 +67,14 @@ export async function exportRdb(
   const found = new ExportFindings(dumpTarget);
   file.begin({ version, timeMs: tempDb.timeMs, release, libraries: await librariesOf(tempDb) });
   for (let database = 0; database < DATABASE_COUNT; database++) {
-    await tempDb.walk(
-      database,
-      () => true,
-      ({ state, keys }) => {
-        for (const key of keys) {
-          const ref = refOf(state, database, key);
-          file.add(state.reading, database, ref);
-          found.inspect(state.reading, database, key, ref);
-        }
-        target.onProgress(file.keys, file.bytes);
-      },
-    );
+    await tempDb.walk(database, EVERY_KEY, ({ state, keys }) => {
+      for (const key of keys) {
+        const ref = refOf(state, database, key);
+        file.add(state.reading, database, ref);
+        found.inspect(state.reading, database, ref);
+      }
+      target.onProgress(file.keys, file.bytes);
+    });
   }
   file.end();
   const { findings } = found;
@@ -121,7 +122,7 @@ async function indexesOf(tempDb: TemporaryDatabase): Promise<string[]> {
 }
 
 /** Begins a read and returns the record of a key, which must exist. */
-function refOf({ keyspace, reading }: ShardState, database: number, key: Uint8Array): Ref {
+function refOf({ keyspace, reading }: ShardState, database: number, key: Ref | Buffer): Ref {
   reading.beginRead(database, keyspace.nowMs, Infinity);
-  return keyspace.peek(database, viewOf(key), 0, key.length);
+  return typeof key === "number" ? key : keyspace.peek(database, viewOf(key), 0, key.length);
 }

@@ -2,7 +2,7 @@
 // stopped nodes, or restores keys of a backup into a running cluster.
 import { writeFile } from "node:fs/promises";
 import { join, resolve } from "node:path";
-import { type Command, InvalidArgumentError, Option } from "commander";
+import { type Command, Option } from "commander";
 import { shellQuote } from "../../base/shell-quote.ts";
 import { chainsFor, type RestoreResult } from "../../backup/restore.ts";
 import { missingShardsOf, timeText } from "../../backup/restore-chain.ts";
@@ -10,15 +10,15 @@ import { DbError } from "../../base/errors.ts";
 import { clusterName } from "../../cluster/names.ts";
 import { keepAlive } from "../../platform/system/process-hold.ts";
 import type { Applier } from "../../replica/apply/applier.ts";
-import { readBytes, rejectFlags } from "../arguments.ts";
+import { numberParser, readBytes, rejectFlags } from "../arguments.ts";
 import { printResult } from "../confirm.ts";
 import { addConnectFlags, CONNECT_FLAGS } from "../connect-flags.ts";
 import { EXIT_INCOMPLETE } from "../exit-codes.ts";
+import { counted } from "../../import/import-progress.ts";
 import { ProgressLine } from "../../terminal/progress-line.ts";
 import { databaseOption, expiriesOption, slotsOption, workOption } from "./options.ts";
 import { type RestoreKeysFlags, restoreKeys } from "./restore-keys.ts";
 import {
-  counted,
   restoreResultJson,
   isComplete,
   lockLines,
@@ -51,8 +51,6 @@ Examples:
   kvorum restore /var/lib/kvorum /mnt/node2/kvorum --to /var/lib/new
   kvorum restore /mnt/backup/prod --at 12:03:07 --prefix user:42: -h 10.0.0.1`;
 
-/** The maximum number of voters in a shard. */
-const NODES_MAX = 5;
 /** The full report, written to the new directory, because the terminal output shortens lists. */
 const REPORT_FILE = "restore-report.json";
 
@@ -100,30 +98,25 @@ export function addRestoreCommand(program: Command): void {
       1,
     )
     .addOption(expiriesOption())
-    .addOption(
-      new Option(
-        "--keep-locks",
-        "restore held locks with their old fencing tokens, which become valid again",
-      ),
+    .option(
+      "--keep-locks",
+      "restore held locks with their old fencing tokens, which become valid again",
     )
     .addHelpText("after", EXAMPLES);
-  addBackupStoreFlags(command);
-  const keyOptions = [
-    new Option("--prefix <text>", "restore the keys that start with this prefix")
-      .argParser(readBytes)
-      .conflicts("nodes"),
-    databaseOption("only keys in this database (default: all)"),
-    slotsOption(),
-    new Option("--keep", "do not overwrite existing keys").default(false).conflicts("delete"),
-    new Option("--delete", "delete matching keys that did not exist at the recovery point").default(
-      false,
-    ),
-    workOption(),
-    new Option("-y, --yes", "skip the confirmation prompt").default(false),
-    new Option("--dry-run", "show what would happen without changing anything").default(false),
-  ];
-  for (const option of keyOptions)
-    command.addOption(option.helpGroup("Restore keys into a running cluster:"));
+  const prefix = new Option("--prefix <text>", "restore the keys that start with this prefix");
+  addBackupStoreFlags(command)
+    .optionsGroup("Restore keys into a running cluster:")
+    .addOption(prefix.argParser(readBytes).conflicts("nodes"))
+    .addOption(databaseOption("only keys in this database (default: all)"))
+    .addOption(slotsOption())
+    .addOption(
+      new Option("--keep", "do not overwrite existing keys").default(false).conflicts("delete"),
+    )
+    .option("--delete", "delete matching keys that did not exist at the recovery point", false)
+    .addOption(workOption())
+    .option("-y, --yes", "skip the confirmation prompt", false)
+    .option("--dry-run", "show what would happen without changing anything", false)
+    .optionsGroup("");
   addConnectFlags(command).action(run);
 }
 
@@ -235,11 +228,8 @@ function nextSteps({ directories }: RestoreResult): string {
   ].join("\n");
 }
 
-function readNodes(text: string): number {
-  const count = Number(text);
-  if (/^\d$/.test(text) && count % 2 === 1 && count <= NODES_MAX) return count;
-  throw new InvalidArgumentError(
-    "The count must be 1, 3 or 5, because all restored nodes are voters. You can add more " +
-      "nodes later.",
-  );
-}
+const readNodes = numberParser(
+  "The count must be 1, 3 or 5, because all restored nodes are voters. You can add more " +
+    "nodes later.",
+  /^[135]$/,
+);

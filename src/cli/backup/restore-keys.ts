@@ -1,5 +1,4 @@
 // `kvorum restore --prefix`: restores matching keys from a backup into a running cluster.
-import { setMaxListeners } from "node:events";
 import { timeText } from "../../backup/restore-chain.ts";
 import { DbError } from "../../base/errors.ts";
 import type { ClientAddress } from "../../client/resp-client.ts";
@@ -9,12 +8,12 @@ import { type ConfirmFlags, confirm, printResult } from "../confirm.ts";
 import { addressOf, type ConnectFlags, withClient } from "../connect-flags.ts";
 import { EXIT_INCOMPLETE } from "../exit-codes.ts";
 import { quoted } from "../../terminal/reply-format.ts";
-import { keyText } from "../../import/context.ts";
+import { keyText, retryController } from "../../import/context.ts";
 import { countText, keysText } from "../../import/import-progress.ts";
 import { ProgressLine } from "../../terminal/progress-line.ts";
 import { callOrThrow } from "../../client/replies.ts";
 import { KeyRestorer } from "./key-restorer.ts";
-import { TemporaryDatabase } from "./temporary-database.ts";
+import { TemporaryDatabase, type TemporaryDatabaseOptions } from "./temporary-database.ts";
 import { type BackupStoreFlags, openBackup } from "./open-store.ts";
 import { withWorkDirectory } from "./work-directory.ts";
 
@@ -65,35 +64,28 @@ export async function restoreKeys(
     keepsLocks: flags.keepLocks === true,
     target: addressOf(flags),
     progress,
-    signal: neverAbortedSignal(),
+    // It never aborts, because SIGINT and SIGTERM exit the process during a restore.
+    signal: retryController().signal,
     onWait,
   };
   const restorers = new Map(databases.map((each) => [each, new KeyRestorer(job, each)]));
-  const options = {
+  const optionsIn = (work: string): TemporaryDatabaseOptions => ({
+    // At `work` itself, a pending `mkdir` could undo the removal that a signal causes.
+    directory: `${work}/data`,
     prefix,
     database: flags.db,
     atMs: flags.at ?? null,
     shiftsExpiries: flags.expiries === "moved",
     onExpiring: (database: number, key: Buffer, atMs: number) =>
       restorers.get(database)?.recordExpiring(key, atMs),
-  };
+  });
   return withWorkDirectory(flags.work, (work) =>
-    TemporaryDatabase.with(backupDir, { ...options, directory: work }, progress, async (tempDb) => {
+    TemporaryDatabase.with(backupDir, optionsIn(work), progress, async (tempDb) => {
       if (!(await confirmAndRestore(tempDb, [...restorers.values()], job, flags))) return 1;
       const locks = [...restorers.values()].flatMap(({ omittedLocks }) => omittedLocks);
       return tempDb.isComplete && locks.every(({ kind }) => kind === "lock") ? 0 : EXIT_INCOMPLETE;
     }),
   ).finally(() => progress.end());
-}
-
-/**
- * Returns a signal that never aborts, because SIGINT and SIGTERM exit the process during a restore.
- * Each key that waits for a retry still adds a listener, so the listener limit is lifted.
- */
-function neverAbortedSignal(): AbortSignal {
-  const { signal } = new AbortController();
-  setMaxListeners(0, signal);
-  return signal;
 }
 
 interface KeyRestoreContext {

@@ -15,14 +15,10 @@ import { keyText as keyTextIn } from "../../import/context.ts";
 import { POSITION_KEY } from "../../import/replay/lanes.ts";
 import { quoted, readableText } from "../../terminal/reply-format.ts";
 import type { RestoreSource } from "./restore-source.ts";
+import { counted, countText } from "../../import/import-progress.ts";
 
 /** Longer lists are shortened on the terminal. */
 const SHOWN_ITEMS = 10;
-
-/** Formats a count with its noun, such as `1 shard` or `2,000 keys`. */
-export function counted(number: number, noun: string): string {
-  return `${number.toLocaleString("en-US")} ${noun}${number === 1 ? "" : "s"}`;
-}
 
 /**
  * Returns false if data is known to be lost. The last writes of each shard, which a surviving
@@ -65,19 +61,10 @@ export function bulkChangeText(change: BulkChange): string {
 }
 
 /** Returns a bulk operation for `--json`. `before` is the time to restore, if it is known. */
-export function bulkChangeJson({
-  action,
-  database,
-  prefix,
-  fromMs,
-  isStartKnown,
-}: BulkChange): object {
-  return {
-    action,
-    database,
-    prefix: readableText(prefix),
-    before: isStartKnown ? timeText(fromMs - 1) : null,
-  };
+export function bulkChangeJson(change: BulkChange): object {
+  const { action, database, prefix, fromMs, isStartKnown } = change;
+  const before = isStartKnown ? timeText(fromMs - 1) : null;
+  return { action, database, prefix: readableText(prefix), before };
 }
 
 /** Returns the result for `--json` and the report file, with key names as text. */
@@ -218,5 +205,5 @@ function slotsText(ranges: readonly SlotRange[]): string {
 function shortened<T>(items: readonly T[], textOf: (item: T) => string = String): string[] {
   const shown = items.slice(0, SHOWN_ITEMS).map((item) => textOf(item));
   const more = items.length - shown.length;
-  return more === 0 ? shown : [...shown, `and ${more.toLocaleString("en-US")} more`];
+  return more === 0 ? shown : [...shown, `and ${countText(more)} more`];
 }

@@ -13,6 +13,7 @@ import { printResult } from "../confirm.ts";
 import { EXIT_INCOMPLETE } from "../exit-codes.ts";
 import { quoted, readableText } from "../../terminal/reply-format.ts";
 import { keyText } from "../../import/context.ts";
+import { counted } from "../../import/import-progress.ts";
 import { ProgressLine } from "../../terminal/progress-line.ts";
 import { type BackupStoreFlags, restoreHost } from "./open-store.ts";
 import { bulkChangeJson, bulkChangeText } from "./restore-notices.ts";
@@ -113,10 +114,8 @@ function linesOf(history: KeyHistory): string[] {
   else {
     const count = history.changes.filter(({ kind }) => kind !== "found" && kind !== "moved").length;
     const from = beginningText(first.fromMs) ?? "the creation of the cluster";
-    const gaps = spans.length === 1 ? "" : `, with ${counted(spans.length - 1, ["gap", "gaps"])}`;
-    lines.push(
-      `${counted(count, ["change", "changes"])} from ${from} to ${timeText(last.toMs)}${gaps}`,
-    );
+    const gaps = spans.length === 1 ? "" : `, with ${counted(spans.length - 1, "gap")}`;
+    lines.push(`${counted(count, "change")} from ${from} to ${timeText(last.toMs)}${gaps}`);
   }
   if (nextMs !== null)
     lines.push(`there may be more changes: continue with --since ${timeText(nextMs)}`);
@@ -151,16 +150,12 @@ function valueText(value: ValueSummary | null): string {
   }
   const shown = elements.map((element) => element.map(argText).join("="));
   const some = shown.length === 0 ? "" : `: ${shown.join(" ")}${size > shown.length ? " ..." : ""}`;
-  return `${type} of ${counted(size, ELEMENT_NAMES[type]!)}${some}${expiry}`;
+  return `${type} of ${counted(size, ...ELEMENT_NAMES[type]!)}${some}${expiry}`;
 }
 
 /** An expiration time may be beyond the range of `Date`. */
 function expiryText(atMs: number): string {
   return Number.isNaN(new Date(atMs).getTime()) ? `${atMs} ms` : timeText(atMs);
-}
-
-function counted(count: number, [one, more]: readonly [string, string]): string {
-  return `${count.toLocaleString("en-US")} ${count === 1 ? one : more}`;
 }
 
 function historyJson(history: KeyHistory): object {

@@ -4,6 +4,7 @@
 import { hostname } from "node:os";
 import { setTimeout as pause } from "node:timers/promises";
 import { Backup, type BackupHost } from "../../backup/backup.ts";
+import { BackupDirectory, numberOfFile } from "../../backup/backup-directory.ts";
 import { isRefusal } from "../../backup/backup-store.ts";
 import {
   bytesOf,
@@ -12,6 +13,7 @@ import {
   type RecoveryPoint,
   shardsText,
 } from "../../backup/recovery-point.ts";
+import { DirectoryStore } from "../../backup/directory-store.ts";
 import { isTransientError } from "../../backup/source-nodes.ts";
 import { removeExpired } from "../../backup/retention.ts";
 import { filesOfChain, restoreChainOf, timeText } from "../../backup/restore-chain.ts";
@@ -20,6 +22,7 @@ import { limits } from "../../base/limits/limits.ts";
 import { bytesText } from "../../base/sizes.ts";
 import { RespClient } from "../../client/resp-client.ts";
 import { nodeClock } from "../../platform/system/node-clock.ts";
+import { NodeDisk } from "../../platform/system/node-disk.ts";
 import { keepAlive } from "../../platform/system/process-hold.ts";
 import { BucketOutage } from "../../s3/outage.ts";
 import { printResult } from "../confirm.ts";
@@ -103,8 +106,29 @@ async function runBackup(directory: string, flags: TakeBackupFlags): Promise<voi
   if (after?.hasSkipped === true && !flags.follow) process.exitCode = EXIT_INCOMPLETE;
 }
 
+/**
+ * Takes a temporary backup. The cluster does not record it as its latest backup, because it is
+ * deleted right away.
+ */
+export async function takeTemporaryBackup(
+  directory: string,
+  flags: ConnectFlags & BackupStoreFlags,
+  progress: ProgressLine,
+): Promise<BackupDirectory> {
+  const host = backupHostOf({ ...flags, follow: false }, progress);
+  const store = new DirectoryStore(new NodeDisk(), directory, null);
+  store.isTemporary = true;
+  const backup = await keepAlive(Backup.open(host, store));
+  try {
+    await keepAlive(backup.take());
+  } finally {
+    await backup.close();
+  }
+  return BackupDirectory.open(store);
+}
+
 /** Returns the platform services, options and progress callbacks for taking a backup. */
-export function backupHostOf(flags: TakeBackupFlags, progress: ProgressLine): BackupHost {
+function backupHostOf(flags: TakeBackupFlags, progress: ProgressLine): BackupHost {
   const given = addressOf(flags);
   return {
     ...restoreHost(),
@@ -141,9 +165,7 @@ async function printRecoveryPoint(
   }
   const neededBytes = bytesOf(distinct(chains.flatMap(filesOfChain)));
   const newBytes = bytesOf(
-    filesOf(recoveryPoint).filter(({ name }) =>
-      directory.wasFetchedFor(name, recoveryPoint.number),
-    ),
+    filesOf(recoveryPoint).filter(({ name }) => numberOfFile(name) === recoveryPoint.number),
   );
   const [time, shards] = [timeText(recoveryPoint.timeMs), recoveryPoint.shards.length];
   const sharedBytes = neededBytes - newBytes;

@@ -3,13 +3,14 @@
 import { setImmediate as nextTurn, setTimeout as pause } from "node:timers/promises";
 import type { RestoreResult } from "../../backup/restore.ts";
 import { DbError } from "../../base/errors.ts";
-import { SLOT_COUNT, slotOf, slotOfKey } from "../../base/slot.ts";
+import { SLOT_COUNT, slotOfKey } from "../../base/slot.ts";
 import { readSystemData, systemSetCommand } from "../../commands/internal/system.ts";
 import { type OpenedNode, openNode } from "../../embedded/open-node.ts";
+import { KeySignals } from "../../storage/key-signals.ts";
 import { DATABASE_COUNT, NO_EXPIRY, type Ref } from "../../storage/keyspace.ts";
 import { SYSTEM_SHARD } from "../../storage/ownership.ts";
 import { keepAlive } from "../../platform/system/process-hold.ts";
-import type { ShardState } from "../../replica/apply/applier.ts";
+import type { Applier, ShardState } from "../../replica/apply/applier.ts";
 import { argsOf } from "../../resp/args-builder.ts";
 import { NullReplyWriter } from "../../resp/reply-writer.ts";
 import { textOf } from "../../resp/reply-reader.ts";
@@ -62,13 +63,13 @@ export interface TemporaryDatabaseOptions {
 }
 
 /** A batch of keys from one shard. It is valid only until the next `await`. */
-export interface ShardKeyBatch {
+export interface ShardKeyBatch<Key> {
   readonly state: ShardState;
-  readonly keys: readonly Buffer[];
+  readonly keys: readonly Key[];
 }
 
-/** Selects keys without reading their values. It must not change the keyspace. */
-export type KeyPredicate = (state: ShardState, ref: Ref) => boolean;
+/** Returns what a batch has for a key, or null. It must not read values or change the keyspace. */
+export type KeySelector<Key> = (state: ShardState, ref: Ref) => Key | null;
 
 export class TemporaryDatabase {
   /** The time of the data, in Unix ms. */
@@ -95,10 +96,13 @@ export class TemporaryDatabase {
     use: (tempDb: TemporaryDatabase) => Promise<T>,
   ): Promise<T> {
     const imports: string[] = [];
+    const states = new Map<number, Applier>();
     let cacheBytes = TEMPORARY_CACHE_BYTES;
     const host = {
       ...restoreHost(),
       cacheBytes,
+      signals: new KeySignals(),
+      states,
       onProgress: (done: number) => progress.show("reading the data", done),
       onShard: (state: ShardState, nowMs: number) => {
         imports.push(...unfinishedImports(state));
@@ -119,18 +123,15 @@ export class TemporaryDatabase {
     for (const line of notices) process.stderr.write(`${line}\n`);
     progress.show("loading", null);
     const maxMemory = restored.engine === "disk" ? cacheBytes : 0;
-    const node = await openNode(options.directory, { fsync: "no", maxMemory });
-    try {
-      const isWhole = await keepAlive(settleStandby(node));
-      if (!isWhole) {
-        progress.end();
-        process.stderr.write(`${INCOMPLETE_STANDBY}\n`);
-      }
-      const isPartial = imports.length > 0 || !isWhole;
-      return await keepAlive(use(new TemporaryDatabase(restored, node, isPartial)));
-    } finally {
-      await node.database.close();
+    const node = await openNode(options.directory, { fsync: "no", maxMemory }, { states });
+    await using _ = node.database;
+    const isWhole = await keepAlive(settleStandby(node));
+    if (!isWhole) {
+      progress.end();
+      process.stderr.write(`${INCOMPLETE_STANDBY}\n`);
     }
+    const isPartial = imports.length > 0 || !isWhole;
+    return await keepAlive(use(new TemporaryDatabase(restored, node, isPartial)));
   }
 
   /** The approximate number of keys. */
@@ -148,10 +149,10 @@ export class TemporaryDatabase {
    *
    * @param visit If it returns a promise, the walk waits for it.
    */
-  async walk(
+  async walk<Key>(
     database: number,
-    isSelected: KeyPredicate,
-    visit: (step: ShardKeyBatch) => Promise<void> | void,
+    select: KeySelector<Key>,
+    visit: (step: ShardKeyBatch<Key>) => Promise<void> | void,
   ): Promise<void> {
     // A shard whose slots are locked by a cross-shard transaction may look empty only because the
     // transaction's coordinator has its keys.
@@ -159,7 +160,7 @@ export class TemporaryDatabase {
       keyspace.size(database) === 0 && !keyspace.ownership.hasLocks;
     if (this.#states.every(isEmpty)) return;
     let yieldedMs = performance.now();
-    for (let from = { slot: 0, hash: 0 }; from.slot < SLOT_COUNT;) {
+    for (const from = { slot: 0, hash: 0, endSlot: 0 }; from.slot < SLOT_COUNT;) {
       const { slot } = from;
       const state = this.#ownerOf(slot);
       if (state === undefined) {
@@ -167,18 +168,15 @@ export class TemporaryDatabase {
         continue;
       }
       const { keyspace } = state;
-      const keys: Buffer[] = [];
-      let [seen, isOver] = [0, keyspace.sizeOfSlot(database, slot) === 0];
+      const keys: Key[] = [];
+      let seen = 0;
       keyspace.nowMs = Date.now();
-      if (!isOver) {
-        keyspace.walk(database, from, (ref) => {
-          const [at, length] = [keyspace.keyOffsetOf(ref), keyspace.keyLengthOf(ref)];
-          isOver ||= slotOf(keyspace.viewOf(ref), at, length) !== slot;
-          if (!isOver && isSelected(state, ref)) keys.push(Buffer.from(keyspace.keyOf(ref)));
-          return !isOver && ++seen < BATCH_KEYS;
-        });
-      }
-      if (isOver || from.slot !== slot) from = { slot: slot + 1, hash: 0 };
+      from.endSlot = slot + 1;
+      keyspace.walk(database, from, (ref) => {
+        const key = select(state, ref);
+        if (key !== null) keys.push(key);
+        return ++seen < BATCH_KEYS;
+      });
       if (keys.length > 0) await visit({ state, keys });
       if (performance.now() - yieldedMs < YIELD_MS) continue;
       await nextTurn();

@@ -1,7 +1,7 @@
 // `kvorum cluster`: sets the replication factor, makes a cluster a standby of a primary cluster,
 // and promotes a standby.
 import { setTimeout as pause } from "node:timers/promises";
-import { type Command, Option } from "commander";
+import type { Command } from "commander";
 import { DbError } from "../../base/errors.ts";
 import { parseTarget } from "../../client/connect.ts";
 import { type RespClient, withAddress } from "../../client/resp-client.ts";
@@ -66,20 +66,20 @@ export function addClusterCommand(program: Command): void {
       "URL of the primary: kvorum://USER:PASSWORD@HOST,HOST (kvorums:// for TLS)",
     )
     .option("--no-wait", "do not wait for the initial copy to finish")
-    .option("--json", "print the result as JSON", false);
-  const tls = [
-    new Option(
+    .option("--json", "print the result as JSON", false)
+    .optionsGroup("Source:")
+    .option(
       "--source-cacert <file>",
       "CA certificate to verify the primary (default: the system's CAs)",
-    ),
-    new Option("--source-cert <file>", "client certificate to present to the primary"),
-    new Option("--source-key <file>", "private key for --source-cert"),
-    new Option(
+    )
+    .option("--source-cert <file>", "client certificate to present to the primary")
+    .option("--source-key <file>", "private key for --source-cert")
+    .option(
       "--source-insecure",
       "do not verify the primary's certificate (for testing only)",
-    ).default(false),
-  ];
-  for (const option of tls) follow.addOption(option.helpGroup("Source:"));
+      false,
+    )
+    .optionsGroup("");
   addConnectFlags(follow)
     .addHelpText("after", FOLLOW_EXAMPLES)
     .action((url: string, flags: FollowFlags) => {

@@ -61,33 +61,29 @@ async function retryUntilRemoved(
   flags: ConnectFlags,
   addresses: readonly Pick<ConnectFlags, "host" | "port">[],
 ): Promise<void> {
-  const progress = new ProgressLine();
+  using progress = new ProgressLine();
   let [at, least, progressedMs, why] = [0, Infinity, performance.now(), "no node responds"];
   // Do not request the drain on every poll, because each admin operation is logged.
   const poll = (client: RespClient): Promise<DecommissionProgress> =>
     step(client, id, least === Infinity);
-  try {
-    while (performance.now() - progressedMs < STALL_MS_MAX) {
-      const { host, port } = addresses[at % addresses.length]!;
-      const address = { ...addressOf(flags), host, port };
-      try {
-        const rest = await withAddress(address, poll, REPLY_MS_MAX);
-        if (rest.shards === null) return;
-        if (rest.shards < least) [least, progressedMs] = [rest.shards, performance.now()];
-        ({ why } = rest);
-      } catch (error) {
-        // A killed node resets its connections, so system errors are retried too, not only
-        // `DbError`.
-        if (!(error instanceof Error) || !("code" in error)) throw error;
-        // A connection error is less informative than an earlier reply from another node.
-        if (error.code === "REFUSED" || least === Infinity) why = error.message;
-        at++;
-      }
-      progress.show(why, null);
-      await pause(POLL_MS);
+  while (performance.now() - progressedMs < STALL_MS_MAX) {
+    const { host, port } = addresses[at % addresses.length]!;
+    const address = { ...addressOf(flags), host, port };
+    try {
+      const rest = await withAddress(address, poll, REPLY_MS_MAX);
+      if (rest.shards === null) return;
+      if (rest.shards < least) [least, progressedMs] = [rest.shards, performance.now()];
+      ({ why } = rest);
+    } catch (error) {
+      // A killed node resets its connections, so system errors are retried too, not only
+      // `DbError`.
+      if (!(error instanceof Error) || !("code" in error)) throw error;
+      // A connection error is less informative than an earlier reply from another node.
+      if (error.code === "REFUSED" || least === Infinity) why = error.message;
+      at++;
     }
-  } finally {
-    progress.end();
+    progress.show(why, null);
+    await pause(POLL_MS);
   }
   const next =
     "Check kvorum status for a lack of capacity. " +

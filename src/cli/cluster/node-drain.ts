@@ -42,25 +42,21 @@ function dependentShardCount({ shards }: ShardList, node: number): number {
 }
 
 async function waitUntilDrained(id: number, flags: DrainFlags): Promise<void> {
-  const progress = new ProgressLine();
+  using progress = new ProgressLine();
   let [most, least, progressedMs] = [1, Infinity, performance.now()];
-  try {
-    for (;;) {
-      const left = dependentShardCount(await withClient(flags, readShards), id);
-      if (left === 0) return;
-      most = Math.max(most, left);
-      if (left < least) progressedMs = performance.now();
-      least = Math.min(least, left);
-      if (performance.now() - progressedMs > STALL_MS_MAX) {
-        const why =
-          `the drain has stalled: node ${id} still leads or votes in ${left} shards. ` +
-          "Run kvorum status to check that all other nodes are up";
-        throw new DbError("NOT_DRAINED", why);
-      }
-      progress.show(`draining node ${id}, shards left: ${left}`, 1 - left / most);
-      await pause(POLL_MS);
+  for (;;) {
+    const left = dependentShardCount(await withClient(flags, readShards), id);
+    if (left === 0) return;
+    most = Math.max(most, left);
+    if (left < least) progressedMs = performance.now();
+    least = Math.min(least, left);
+    if (performance.now() - progressedMs > STALL_MS_MAX) {
+      const why =
+        `the drain has stalled: node ${id} still leads or votes in ${left} shards. ` +
+        "Run kvorum status to check that all other nodes are up";
+      throw new DbError("NOT_DRAINED", why);
     }
-  } finally {
-    progress.end();
+    progress.show(`draining node ${id}, shards left: ${left}`, 1 - left / most);
+    await pause(POLL_MS);
   }
 }

@@ -1,8 +1,9 @@
 // `kvorum shard`: lists shards and changes the placement plan (the desired shards with their slots
 // and nodes), through any node. Without `--no-wait`, a change waits until the cluster has reached
 // the requested layout, or reports why it cannot.
-import { Argument, type Command, InvalidArgumentError, Option } from "commander";
+import { Argument, type Command, Option } from "commander";
 import { terminalColumns } from "../../terminal/text-table.ts";
+import { numberParser } from "../arguments.ts";
 import { type ConfirmFlags, addConfirmFlags, confirm, printResult } from "../confirm.ts";
 import { addConnectFlags, type ConnectFlags, withClient } from "../connect-flags.ts";
 import { abandon, ABANDON_ABOUT } from "./shard-abandon.ts";
@@ -229,7 +230,4 @@ async function confirmAndChange(
   printResult(flags, { done: true, effect, ...shardList }, shardsText(shardList, Date.now()));
 }
 
-function readNumber(text: string): number {
-  if (/^[1-9]\d{0,8}$/.test(text)) return Number(text);
-  throw new InvalidArgumentError("Expected a positive integer.");
-}
+const readNumber = numberParser("Expected a positive integer.", /^[1-9]\d{0,8}$/);

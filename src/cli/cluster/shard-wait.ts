@@ -33,9 +33,15 @@ export async function waitForShards(flags: ConnectFlags, goal: LayoutGoal): Prom
     for (;;) {
       const isLate = performance.now() - progressedMs > STALL_MS_MAX;
       // The node may restart during the wait, so reconnect and continue.
-      const shardList = await tryReadShards(client, isLate);
+      const shardList = await readShards(client).catch((error: unknown) => {
+        if (client.open || isLate) throw error;
+        return null;
+      });
       if (shardList === null) {
-        client = await reconnect(flags, client, isLate);
+        client = await RespClient.connect(addressOf(flags)).catch((error: unknown) => {
+          if (isLate) throw error;
+          return client;
+        });
         await pause(POLL_MS);
         continue;
       }
@@ -67,32 +73,6 @@ export async function waitForShards(flags: ConnectFlags, goal: LayoutGoal): Prom
   } finally {
     progress.end();
     client.close();
-  }
-}
-
-/**
- * Returns null if the connection is lost, so that the caller reconnects. With `isLate`, the wait
- * has timed out and the error is thrown instead.
- */
-async function tryReadShards(client: RespClient, isLate: boolean): Promise<ShardList | null> {
-  try {
-    return await readShards(client);
-  } catch (error) {
-    if (client.open || isLate) throw error;
-    return null;
-  }
-}
-
-async function reconnect(
-  flags: ConnectFlags,
-  before: RespClient,
-  isLate: boolean,
-): Promise<RespClient> {
-  try {
-    return await RespClient.connect(addressOf(flags));
-  } catch (error) {
-    if (isLate) throw error;
-    return before;
   }
 }
 

@@ -49,10 +49,8 @@ async function renderOnce(flags: HttpFlags, isJson: boolean): Promise<string> {
     return topScreen(sample, history, size).join("\n");
   }
   const { cluster, hotKeys } = sample;
-  const [nodes, shardLoads] = [
-    Object.fromEntries(sample.stats),
-    Object.fromEntries(sample.shardLoads),
-  ];
+  const nodes = Object.fromEntries(sample.stats);
+  const shardLoads = Object.fromEntries(sample.shardLoads);
   return JSON.stringify({ cluster, nodes, hotKeys, shardLoads }, null, 2);
 }
 

@@ -1,9 +1,9 @@
 // `kvorum cli`: sends commands to a server from the command line, a pipe or an interactive prompt.
 import { buffer } from "node:stream/consumers";
-import { type Command, InvalidArgumentError, Option } from "commander";
+import { type Command, Option } from "commander";
 import { DbError } from "../../base/errors.ts";
 import type { RespClient } from "../../client/resp-client.ts";
-import { collectBytes, rejectFlags } from "../arguments.ts";
+import { collectBytes, numberParser, rejectFlags } from "../arguments.ts";
 import { addConnectFlags, addressOf, type ConnectFlags } from "../connect-flags.ts";
 import { splitArgs } from "./split-args.ts";
 import { inputLines } from "./input-lines.ts";
@@ -159,10 +159,4 @@ function hasError(reply: ReplyValue): boolean {
   return reply.kind === "error" || ("items" in reply && reply.items.some(hasError));
 }
 
-function database(text: string): number {
-  const value = Number(text);
-  if (!/^\d+$/.test(text) || value > 15) {
-    throw new InvalidArgumentError("Expected a database number from 0 to 15.");
-  }
-  return value;
-}
+const database = numberParser("Expected a database number from 0 to 15.", /^\d+$/, 0, 15);

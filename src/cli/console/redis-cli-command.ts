@@ -1,8 +1,14 @@
 // `kvorum redis-cli`: the flags of redis-cli, which the container image offers under that name.
-import { type Command, InvalidArgumentError } from "commander";
+import type { Command } from "commander";
 import { DbError } from "../../base/errors.ts";
 import { release } from "../../base/release.ts";
-import { collectBytes, readBytes, rejectFlags } from "../arguments.ts";
+import {
+  collectBytes,
+  type NumberParser,
+  numberParser,
+  readBytes,
+  rejectFlags,
+} from "../arguments.ts";
 import { addressOf, type ConnectFlags, readPort } from "../connect-flags.ts";
 import { type ScriptedFlags, runScripted } from "./redis-cli-run.ts";
 import { CliSession } from "./session.ts";
@@ -116,9 +122,4 @@ function badUri(why: string): DbError {
   return new DbError("BAD_CONFIG", `invalid URI for -u: ${why}`);
 }
 
-function numberLike(format: RegExp): (text: string) => number {
-  return (text) => {
-    if (!format.test(text)) throw new InvalidArgumentError("Expected a number.");
-    return Number(text);
-  };
-}
+const numberLike = (format: RegExp): NumberParser => numberParser("Expected a number.", format);

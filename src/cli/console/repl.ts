@@ -121,20 +121,16 @@ async function runCommand(
     await printReply(args, reply, isRaw);
     process.stdout.write(took);
   } catch (error) {
-    process.stdout.write(`${reasonOf(error)}\n`);
+    printError(error);
   }
 }
 
-async function tryConnect(session: CliSession): Promise<void> {
-  try {
-    await session.connect();
-  } catch (error) {
-    process.stdout.write(`${reasonOf(error)}\n`);
-  }
+function tryConnect(session: CliSession): Promise<unknown> {
+  return session.connect().catch(printError);
 }
 
-function reasonOf(error: unknown): string {
-  return `Error: ${error instanceof Error ? error.message : String(error)}`;
+function printError(error: unknown): void {
+  process.stdout.write(`Error: ${error instanceof Error ? error.message : String(error)}\n`);
 }
 
 /**

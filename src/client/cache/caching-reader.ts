@@ -54,7 +54,7 @@ export class CachingReader implements CachedReads {
   /** The reads in flight. An invalidation removes a read, so that its result is not cached. */
   readonly #pendingReads = new Map<string, Promise<Buffer | null>>();
   #connection: RespClient | null = null;
-  #connecting: Promise<void> | null = null;
+  /** `Infinity` while a connection is being opened. */
   #reconnectAtMs = 0;
   #isClosed = false;
 
@@ -163,20 +163,15 @@ export class CachingReader implements CachedReads {
   // ---- the tracking connection
 
   #connectSoon(nowMs: number): void {
-    if (this.#connecting !== null || nowMs < this.#reconnectAtMs || this.#isClosed) return;
-    this.#connect().catch(() => {
-      this.#reconnectAtMs = this.#link.clock.monotonicMs() + RECONNECT_MS;
-    });
+    if (nowMs < this.#reconnectAtMs || this.#isClosed) return;
+    this.#reconnectAtMs = Infinity;
+    this.#connect().then(
+      () => (this.#reconnectAtMs = 0),
+      () => (this.#reconnectAtMs = this.#link.clock.monotonicMs() + RECONNECT_MS),
+    );
   }
 
-  #connect(): Promise<void> {
-    this.#connecting = this.#begin().finally(() => {
-      this.#connecting = null;
-    });
-    return this.#connecting;
-  }
-
-  async #begin(): Promise<void> {
+  async #connect(): Promise<void> {
     const onInvalidate: InvalidationHandler = (keys) => {
       if (this.#connection?.open === false) this.#connection = null;
       this.invalidate(keys && keys.map((key) => key.toString()));

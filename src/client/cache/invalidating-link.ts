@@ -33,14 +33,11 @@ export class InvalidatingLink extends LinkDecorator {
     return this.#invalidateAfter(this.inner.callAll(commands, asBytes, retry), commands);
   }
 
-  override async session(): Promise<LinkSession> {
-    const session = await this.inner.session();
+  override async session(mayShare?: boolean): Promise<LinkSession> {
+    const session = await this.inner.session(mayShare);
     return {
-      callAll: (commands, asBytes) =>
-        this.#invalidateAfter(session.callAll(commands, asBytes), commands),
-      release: () => session.release(),
-      destroy: () => session.destroy(),
-      leaveNode: () => session.leaveNode(),
+      ...session,
+      callAll: (all, asBytes) => this.#invalidateAfter(session.callAll(all, asBytes), all),
     };
   }
 
@@ -57,7 +54,7 @@ export class InvalidatingLink extends LinkDecorator {
     try {
       return await reply;
     } finally {
-      const affectsAll = commands.some((args) => args.some((arg) => affectsAllKeys(arg)));
+      const affectsAll = commands.some((args) => args.some(affectsAllKeys));
       this.#reads.invalidate(affectsAll ? null : commands.flatMap(cacheKeysIn));
     }
   }

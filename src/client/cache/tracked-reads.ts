@@ -23,16 +23,14 @@ export type InvalidationHandler = (keys: readonly Buffer[] | null) => void;
 /**
  * Enables tracking on a new connection, and closes the connection if that fails.
  *
- * @param setup Setup commands to send beforehand, such as AUTH and SELECT.
  * @throws `ConnectionError`, with the server's error if it rejects a command.
  */
 export async function startTracking(
   client: PushClient,
-  setup: readonly TrackedCommand[],
   onInvalidate: InvalidationHandler,
 ): Promise<void> {
-  for (const args of [...setup, ["HELLO", "3"], ["CLIENT", "TRACKING", "ON"]]) {
-    const reply = await send(client, args);
+  for (const line of ["HELLO 3", "CLIENT TRACKING ON"]) {
+    const reply = await send(client, line.split(" "));
     if (reply.kind !== "error") continue;
     client.close();
     throw new ConnectionError(null, false, errorFrom(reply.text));

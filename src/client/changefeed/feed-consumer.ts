@@ -4,7 +4,7 @@ import { DbError } from "../../base/errors.ts";
 import { limits } from "../../base/limits/limits.ts";
 import type { Timer } from "../../platform/clock.ts";
 import { FeedReader } from "./feed-reader.ts";
-import { isConnectionLost, isTransientError, RetryPolicy } from "../link.ts";
+import { isTemporary, isTransientError, RetryPolicy } from "../link.ts";
 import type { OrderedLink } from "../order/ordered-link.ts";
 import { type Lock, lockKeyPrefix, acquireLock, writeIfHeld, LOCK_POLL_MS } from "../lock.ts";
 
@@ -127,10 +127,8 @@ export class FeedConsumer {
 
   async #tryLock(signal: AbortSignal): Promise<Lock | null> {
     try {
-      return await acquireLock(this.#link, this.#key, {
-        waitMs: limits.consumerCheckpointMs,
-        signal,
-      });
+      const options = { waitMs: limits.consumerCheckpointMs, signal };
+      return await acquireLock(this.#link, this.#key, options);
     } catch (error) {
       if (error instanceof DbError && error.code === "LOCKED") return null;
       throw error;
@@ -205,5 +203,5 @@ export class FeedConsumer {
 
 /** Ignoring an outage loses no changes: some are delivered again, and the lock expires. */
 function throwUnlessOutage(error: unknown): void {
-  if (!isTransientError(error) && !isConnectionLost(error)) throw error;
+  if (!isTemporary(error)) throw error;
 }

@@ -27,21 +27,16 @@ export function limitArguments<T extends object>(
   throwing: Limits<T, unknown> = {},
 ): T {
   const methods = target as Record<string, Method>;
-  for (const [name, limit] of Object.entries(throwing) as [string, number][]) {
-    const [method, call] = [methods[name]!, `${owner}.${name}`];
-    methods[name] = function (...args) {
-      if (args.length > limit) requireNoSurplus(call, limit, ...args);
-      return method.apply(this, args);
-    };
-  }
-  for (const [name, limit] of Object.entries(rejecting) as [string, number][]) {
-    const [method, call] = [methods[name]!, `${owner}.${name}`];
+  const limits = { ...throwing, ...rejecting } as Record<string, number>;
+  for (const [name, limit] of Object.entries(limits)) {
+    const [method, call, rejects] = [methods[name]!, `${owner}.${name}`, name in rejecting];
     methods[name] = function (...args) {
       try {
         if (args.length > limit) requireNoSurplus(call, limit, ...args);
         return method.apply(this, args);
       } catch (error) {
-        return Promise.reject(error);
+        if (rejects) return Promise.reject(error);
+        throw error;
       }
     };
   }

@@ -9,17 +9,27 @@ export type Fields<Value> =
   | Readonly<Record<string, Value>>
   | ReadonlyMap<string | Uint8Array, Value>;
 
-/** Returns the names and values. @throws DbError `BAD_CALL` for another kind of collection. */
-export function entriesOf<Value>(call: string, fields: Fields<Value>): [Word, Value][] {
-  if (tagOf(fields) === "Map") return [...(fields as ReadonlyMap<Word, Value>)];
-  if (showsItsData(fields)) return Object.entries(fields as Record<string, Value>);
-  const kind = isRecord(fields) ? "an instance without public fields" : kindOf(fields);
-  throw new DbError("BAD_CALL", `${call} takes an object or a Map, not ${kind}`);
+/** Visits the names and values. @throws DbError `BAD_CALL` for another kind of collection. */
+export function eachField<Value>(
+  call: string,
+  fields: Fields<Value>,
+  visit: (name: Word, value: Value) => unknown,
+): void {
+  if (showsItsData(fields))
+    for (const name of Object.keys(fields)) visit(name, fields[name] as Value);
+  else if (tagOf(fields) === "Map") fields.forEach((value, name) => visit(name, value));
+  else {
+    const kind = isRecord(fields) ? "an instance without public fields" : kindOf(fields);
+    throw new DbError("BAD_CALL", `${call} takes an object or a Map, not ${kind}`);
+  }
 }
 
 /** Returns the names and values as alternating arguments. @throws DbError `BAD_CALL` */
 export function fieldWords(call: string, fields: Fields<Word>): Word[] {
-  return entriesOf(call, fields).flat();
+  // `flat` and `flatMap` take ten times as long as a loop.
+  const words: Word[] = [];
+  eachField(call, fields, (name, value) => words.push(name, value));
+  return words;
 }
 
 /**

@@ -8,6 +8,11 @@ import { showsItsData } from "./fields.ts";
 const DEPTH_MAX = 1_000;
 /** Finds every integer that may be unsafe, and a few strings that look like one. */
 const LONG_INTEGER = /(?:^|[:,[\s])-?\d{16}/;
+/** Most texts fail this test, which is faster because it can skip characters. */
+const LONG_DIGITS = /\d{16}/;
+/** Deeper values, which include all circular ones, are left to `JsonWriter`. */
+const PLAIN_DEPTH_MAX = 32;
+const NOT_PLAIN = Symbol("not plain");
 const MAY_NEED_ESCAPES = /[^ !#-[\]-~]/;
 
 /**
@@ -17,7 +22,35 @@ const MAY_NEED_ESCAPES = /[^ !#-[\]-~]/;
  * @throws DbError `BAD_CALL` if a part of the value would be lost or changed.
  */
 export function encodeJson(value: unknown): string {
-  return new JsonWriter().write(value);
+  const copy = plainCopyOf(value, 0);
+  return copy === NOT_PLAIN ? new JsonWriter().write(value) : JSON.stringify(copy);
+}
+
+/**
+ * Copies a value for which `JSON.stringify` gives the same text as the slower `JsonWriter`. Without
+ * the copy, a getter could return an unchecked value the second time.
+ */
+function plainCopyOf(value: unknown, depth: number): unknown {
+  if (typeof value === "string" || typeof value === "boolean" || value === null) return value;
+  if (typeof value === "number")
+    return Math.abs(value) <= Number.MAX_SAFE_INTEGER && !Object.is(value, -0) ? value : NOT_PLAIN;
+  if (typeof value !== "object" || depth === PLAIN_DEPTH_MAX || "toJSON" in value) return NOT_PLAIN;
+  if (Array.isArray(value)) {
+    const items = new Array<unknown>(value.length);
+    for (let at = 0; at < items.length; at++)
+      if ((items[at] = plainCopyOf(value[at], depth + 1)) === NOT_PLAIN) return NOT_PLAIN;
+    return items;
+  }
+  if (Object.getPrototypeOf(value) !== Object.prototype || !isRecord(value)) return NOT_PLAIN;
+  const members = { ...value };
+  for (const name in members) {
+    const member = members[name];
+    if (typeof member === "string" || member === undefined) continue;
+    const copy = Object.hasOwn(members, name) ? plainCopyOf(member, depth + 1) : NOT_PLAIN;
+    if (copy === NOT_PLAIN) return NOT_PLAIN;
+    if (copy !== member) members[name] = copy;
+  }
+  return members;
 }
 
 class JsonWriter {
@@ -103,7 +136,8 @@ function numberText(value: number): string {
  * @throws SyntaxError
  */
 export function decodeJson(text: string): unknown {
-  return LONG_INTEGER.test(text) ? JSON.parse(text, withExactInteger) : JSON.parse(text);
+  const mayBeInexact = LONG_DIGITS.test(text) && LONG_INTEGER.test(text);
+  return mayBeInexact ? JSON.parse(text, withExactInteger) : JSON.parse(text);
 }
 
 function withExactInteger(_name: string, value: unknown, context?: { source?: string }): unknown {

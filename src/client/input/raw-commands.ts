@@ -37,7 +37,7 @@ export function checkedCommand(given: Command): Command {
 /** Checks a whole batch before any of it is sent, because it can be sent in parts. */
 export function checkedBatch(given: readonly Command[], options: BatchOptions): Command[] {
   checkOptions("db.batch", options, { atomic: aBoolean });
-  return Array.from(checked("a batch", given, anArray), checkedCommand);
+  return [...checked("a batch", given, anArray)].map(checkedCommand);
 }
 
 function requireShareable(command: Command): void {

@@ -79,6 +79,8 @@ export class CallOrder {
   readonly #retryMs: number;
   #lastByKey = new Map<string, Turn>();
   #callsSinceCopy = 0;
+  /** The only call with a place in the order. Its keys are entered when another call asks. */
+  #lone: Turn | null = null;
   #lastOfAll: Turn | null = null;
   #writes = new Epoch();
   readonly #earlierWrites = new Fifo<Epoch>();
@@ -93,14 +95,24 @@ export class CallOrder {
 
   /** Whether no call is in progress that a read of this key would have to follow. */
   isFree(key: string): boolean {
+    if (this.#isIdle()) return true;
     return this.#lastOfAll === null && !this.#lastByKey.has(key);
   }
 
   /** Whether a call would have to wait. */
   delays({ keys, isWrite }: CommandAccess): boolean {
-    if (keys !== "all") return keys.some((key) => !this.isFree(key));
-    if (isWrite) return this.#lastOfAll !== null || this.#lastByKey.size > 0;
+    if (keys !== "all") return !this.#isIdle() && keys.some((key) => !this.isFree(key));
+    if (isWrite) return !this.#isIdle();
     return this.#writes.open > 0 || this.#earlierWrites.length > 0;
+  }
+
+  /** Whether no call has a place in the order. It leaves `#lastByKey` complete. */
+  #isIdle(): boolean {
+    const lone = this.#lone;
+    if (lone === null) return this.#lastOfAll === null && this.#lastByKey.size === 0;
+    for (const key of lone.call.access.keys as readonly string[]) this.#lastByKey.set(key, lone);
+    this.#lone = null;
+    return false;
   }
 
   /**
@@ -115,7 +127,7 @@ export class CallOrder {
     if (mustWait || hasSteps) for (const command of call.commands) sealed(command);
     const turn = new Turn(call);
     if (mustWait || hasSteps) (turn.unsent = this.#unsent).open++;
-    if (keys !== "all" || isWrite) this.#enter(turn);
+    if (keys !== "all" || isWrite) this.#enter(turn, mustWait);
     else if (mustWait) {
       this.#writes.onEnd = () => void this.#runWave([turn]);
       this.#earlierWrites.push(this.#writes);
@@ -137,9 +149,10 @@ export class CallOrder {
     return new Promise((resolve) => (unsent.onEnd = resolve));
   }
 
-  #enter(turn: Turn): void {
+  #enter(turn: Turn, mustWait: boolean): void {
     const { keys, isWrite } = turn.call.access;
     if (isWrite) (turn.writes = this.#writes).open++;
+    if (this.#isIdle() && keys !== "all" && keys.length > 0) return void (this.#lone = turn);
     if (++this.#callsSinceCopy > CALLS_PER_MAP + 4 * this.#lastByKey.size) {
       this.#lastByKey = new Map(this.#lastByKey);
       this.#callsSinceCopy = 0;
@@ -152,7 +165,7 @@ export class CallOrder {
       return;
     }
     for (const key of keys) {
-      turn.follow(this.#lastByKey.get(key));
+      if (mustWait) turn.follow(this.#lastByKey.get(key));
       this.#lastByKey.set(key, turn);
     }
   }
@@ -201,7 +214,10 @@ export class CallOrder {
     if (turn.unsent !== null && --turn.unsent.open === 0) turn.unsent.onEnd?.();
     if (this.#lastOfAll === turn) this.#lastOfAll = null;
     if (keys === "all") return;
-    for (const key of keys) if (this.#lastByKey.get(key) === turn) this.#lastByKey.delete(key);
+    if (this.#lone === turn) return void (this.#lone = null);
+    // A call without followers is the last one on all of its keys.
+    for (const key of keys)
+      if (turn.followers === null || this.#lastByKey.get(key) === turn) this.#lastByKey.delete(key);
   }
 
   async #runWave(wave: Turn[]): Promise<void> {

@@ -112,7 +112,7 @@ export class OrderedLink extends LinkDecorator {
       lane,
       commands,
       options,
-      run: () => lane.runAlone(call),
+      run: () => lane.start(call),
     };
     return this.#run(call, true);
   }
@@ -163,6 +163,6 @@ function stateFor(link: DatabaseLink): SharedState {
   return {
     order: new CallOrder(link.clock, link.retryMs),
     blocking: new BlockingCalls(),
-    atomicLanes: [0, 1, 2].map(() => new AtomicLane(batches)),
+    atomicLanes: [0, 1, 2].map(() => new AtomicLane(link, batches)),
   };
 }

@@ -20,13 +20,7 @@ import {
   WORKER_GROUP,
 } from "../../recipes/queue/queue-keys.ts";
 import { batchOf, isNoGroup } from "../../recipes/queue/queue-store.ts";
-import {
-  type Command,
-  isConnectionLost,
-  isTransientError,
-  type DatabaseLink,
-  RetryPolicy,
-} from "../link.ts";
+import { type Command, type DatabaseLink, isTemporary, RetryPolicy } from "../link.ts";
 import { randomToken } from "../transactions/commit.ts";
 import type { ReplyOrError, Word } from "../../resp/values.ts";
 import { type FailOptions, HeldJob, type Instant, type JobResultStore } from "./job.ts";
@@ -77,11 +71,7 @@ end`;
 
 /** Whether an error is temporary, so that a worker retries instead of stopping. */
 export function isOutage(error: unknown): boolean {
-  return (
-    isTransientError(error) ||
-    isConnectionLost(error) ||
-    (error instanceof DbError && TEMPORARY_CODES.has(error.code))
-  );
+  return isTemporary(error) || (error instanceof DbError && TEMPORARY_CODES.has(error.code));
 }
 
 export class Claims<T> implements JobResultStore {
@@ -115,26 +105,15 @@ export class Claims<T> implements JobResultStore {
     this.name = randomToken(link.random);
   }
 
-  /**
-   * Builds the fetch command. Jobs of dead workers and jobs whose backoff has elapsed come first.
-   */
-  fetchCommand(count: number): Command {
+  /** Builds the fetch command. Abandoned jobs and those whose backoff has elapsed come first. */
+  fetchCommand(count: number, blocks: boolean): Command {
     const { jobs, failed } = this.#keys;
     const { claimMs, attempts } = this.#rules;
     const deliveries = Math.min(attempts + SPARE_DELIVERIES, Number.MAX_SAFE_INTEGER);
-    const wait = [...batchOf(count), "BLOCK", limits.queueWaitMs];
-    const claim = ["CLAIM", claimMs, "TRIES", deliveries, "DEADLETTER", failed];
-    return [
-      "XREADGROUP",
-      "GROUP",
-      WORKER_GROUP,
-      this.name,
-      ...wait,
-      ...claim,
-      "STREAMS",
-      jobs,
-      ">",
-    ];
+    const command = ["XREADGROUP", "GROUP", WORKER_GROUP, this.name, ...batchOf(count)];
+    if (blocks) command.push("BLOCK", limits.queueWaitMs);
+    command.push("CLAIM", claimMs, "TRIES", deliveries, "DEADLETTER", failed, "STREAMS", jobs, ">");
+    return command;
   }
 
   now(): Instant {
@@ -212,8 +191,8 @@ export class Claims<T> implements JobResultStore {
         .map(({ id }) => id);
       if (ids.length === 0) continue;
       const args = [this.name, 0, ...ids, "RETRYCOUNT", count, "JUSTID"];
-      total += (((await this.#callInGroup("XCLAIM", args, RetryPolicy.ifNotRun)) ?? []) as string[])
-        .length;
+      const claimed = await this.#callInGroup("XCLAIM", args, RetryPolicy.ifNotRun);
+      total += (claimed as string[] | null)?.length ?? 0;
     }
     return total;
   }
@@ -265,11 +244,9 @@ export class Claims<T> implements JobResultStore {
 
   /** Releases jobs that were not started, without counting an attempt. */
   async release(ids: readonly string[]): Promise<void> {
-    await inBatches(ids, async (some) => {
-      return Number(
-        await this.#callInGroup("XNACK", ["SILENT", ...idArgs(some)], RetryPolicy.ifNotRun),
-      );
-    });
+    await inBatches(ids, async (some) =>
+      Number(await this.#callInGroup("XNACK", ["SILENT", ...idArgs(some)], RetryPolicy.ifNotRun)),
+    );
   }
 
   /**
@@ -287,12 +264,9 @@ export class Claims<T> implements JobResultStore {
     // If the group does not exist, there is nothing to remove.
     if ((await this.#callInGroup("XPENDING", [], RetryPolicy.idempotent)) === null) return;
     const args = [WORKER_GROUP, this.#hasLeft ? this.name : "", limits.queueWorkerIdleMs];
+    const command = ["EVAL", REMOVE_WORKERS_SCRIPT, 1, jobs, ...args];
     try {
-      await this.#link.call(
-        ["EVAL", REMOVE_WORKERS_SCRIPT, 1, jobs, ...args],
-        RetryPolicy.idempotent,
-        false,
-      );
+      await this.#link.call(command, RetryPolicy.idempotent, false);
     } catch (error) {
       // If this user may not run scripts, the cleanup is left to a worker whose user may.
       if (!(error instanceof DbError) || error.code !== "NOPERM") throw error;
@@ -323,7 +297,7 @@ export class Claims<T> implements JobResultStore {
         );
         return some.length;
       });
-      await this.#clearNotes(jobs);
+      if (jobs.some((job) => job.hasNotes)) await this.#clearNotes(jobs);
     } finally {
       for (const job of jobs) this.drop(job);
     }
@@ -369,13 +343,8 @@ export class Claims<T> implements JobResultStore {
         return fieldsOfEntry(id).concat(isLast ? [NoteField.retried(origin)] : []);
       });
     await inBatches(fields, async (some) => {
-      return Number(
-        await this.#link.call(
-          ["HDEL", this.#keys.progress, ...some],
-          RetryPolicy.idempotent,
-          false,
-        ),
-      );
+      const command = ["HDEL", this.#keys.progress, ...some];
+      return Number(await this.#link.call(command, RetryPolicy.idempotent, false));
     });
   }
 
@@ -466,7 +435,8 @@ export class Claims<T> implements JobResultStore {
   #track(work: Promise<void>): Promise<void> {
     const over = work.catch(this.#onError).finally(() => this.#inFlight.delete(over));
     this.#inFlight.add(over);
-    void this.#link.keepAlive(over);
+    // Until the worker has left, it keeps the process alive itself.
+    if (this.#hasLeft) void this.#link.keepAlive(over);
     return work;
   }
 }

@@ -35,6 +35,8 @@ export class JobCrashRecovery<T> {
    * attempt.
    */
   async plan(fetched: readonly HeldJob<T>[]): Promise<RunPlan<T>> {
+    if (this.#tries > 1 && fetched.every((job) => job.attempt === 1))
+      return { together: fetched, alone: [] };
     await this.#failCulprits(fetched.filter((job) => job.attempt > this.#tries));
     const jobs = fetched.filter((job) => !job.isEnded);
     const alone = this.#isSerial ? [] : jobs.filter((job) => this.#isSuspect(job));

@@ -71,10 +71,8 @@ export class QueueProducer {
     const delay = delayOf(options);
     const args: Word[] = ["XADD", this.keys.jobs];
     if (!createsStream) args.push("NOMKSTREAM");
-    if (key !== undefined) {
-      // Use the key as the producer ID, because a stream remembers only a few entries per producer.
-      args.push("IDMP", key, "job");
-    }
+    // Use the key as the producer ID, because a stream remembers only a few entries per producer.
+    if (key !== undefined) args.push("IDMP", key, "job");
     if (delay !== undefined && at !== undefined) {
       throw new DbError("BAD_CALL", "a job can have either a delay or at, but not both");
     }
@@ -90,9 +88,7 @@ export class QueueProducer {
   }
 
   create(): Promise<void> {
-    return (this.#creating ??= this.#createKeys().finally(() => {
-      this.#creating = null;
-    }));
+    return (this.#creating ??= this.#createKeys().finally(() => (this.#creating = null)));
   }
 
   async #createKeys(): Promise<void> {

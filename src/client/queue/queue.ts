@@ -272,11 +272,9 @@ export class Queue<T> {
    */
   async list(state: JobState, options: ListOptions = {}): Promise<ListedJob<T>[]> {
     checkQueueOptions("queue.list", options, { count: aNumber, after: aName });
-    const count =
-      options.count === undefined ? {} : { count: wholeNumber("count", options.count, 1) };
-    return (
-      await this.#inTurn(false, () => this.#stored.list(state, { ...options, ...count }))
-    ).jobs.map(listed<T>);
+    const page = { ...options };
+    if (page.count !== undefined) page.count = wholeNumber("count", page.count, 1);
+    return (await this.#inTurn(false, () => this.#stored.list(state, page))).jobs.map(listed<T>);
   }
 
   /**

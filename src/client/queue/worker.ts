@@ -5,6 +5,7 @@ import { DbError } from "../../base/errors.ts";
 import { Fifo } from "../../base/fifo.ts";
 import { limits } from "../../base/limits/limits.ts";
 import { yieldToLoop } from "../../platform/clock.ts";
+import { timeOf } from "../../recipes/queue/job-ids.ts";
 import {
   type QueueEntry,
   isPausedBy,
@@ -94,6 +95,8 @@ export class QueueWorker<T> implements Jobs<T> {
   #isAbandoned = false;
   /** True if a fetch may have claimed jobs that this worker does not track (strays). */
   #mayHaveStrays = false;
+  /** Whether the last fetch found a job that was already waiting, so that more are likely. */
+  #hasBacklog = false;
   #failure: { readonly error: unknown } | null = null;
 
   static {
@@ -230,17 +233,17 @@ export class QueueWorker<T> implements Jobs<T> {
 
   /** An outage is reported and retried. Any other error, or an outage during shutdown, is fatal. */
   readonly #onCommandError = (error: unknown): void => {
-    if (isOutage(error) && !this.#claims.isEnding) this.#reportError(error, null);
+    if (isOutage(error) && !this.#claims.isEnding) this.#reportError(error);
     else this.#failWith(error);
   };
 
-  #reportError(error: unknown, job: Job<T> | null): void {
+  readonly #reportError = (error: unknown, job: Job<T> | null = null): void => {
     try {
       this.#options.onError?.(error, job);
     } catch (thrown) {
       this.#failWith(thrown);
     }
-  }
+  };
 
   #failWith(error: unknown): void {
     this.#failure ??= { error };
@@ -248,11 +251,7 @@ export class QueueWorker<T> implements Jobs<T> {
   }
 
   async #until(condition: () => boolean): Promise<void> {
-    while (!condition()) {
-      await new Promise<void>((resolve) => {
-        this.#wake = resolve;
-      });
-    }
+    while (!condition()) await new Promise<void>((resolve) => (this.#wake = resolve));
   }
 
   async #run(): Promise<void> {
@@ -272,7 +271,8 @@ export class QueueWorker<T> implements Jobs<T> {
     const { link } = this.#context;
     const capacity = (): number => this.#concurrency - this.#running - this.#ready.length;
     const isStopping = (): boolean => this.#isStopping;
-    await this.#removeIdleWorkers();
+    // A leftover name in the group is harmless, so an error is only reported.
+    await this.#claims.removeIdleWorkers().catch(this.#reportError);
     for (let isCreated = true; !isStopping();) {
       try {
         if (!isCreated) await this.#context.create();
@@ -315,10 +315,16 @@ export class QueueWorker<T> implements Jobs<T> {
     const readState = stateCommand(keys);
     this.#mayHaveStrays = true;
     const sent = this.#claims.now();
-    const [reply, state] = await this.#send([this.#claims.fetchCommand(count), readState]);
+    // An embedded database runs a command that cannot block without the cost of a session.
+    const blocks = !this.#hasBacklog || this.#session?.isLocal !== true;
+    const [reply, state] = await this.#send(
+      [this.#claims.fetchCommand(count, blocks), readState],
+      blocks,
+    );
     let last = state as QueueEntry<string>[];
     if (!isPausedBy(last)) {
       const entries = (reply as [[string, FetchedEntry[]]] | null)?.[0][1] ?? [];
+      this.#hasBacklog = entries.length === count && timeOf(entries.at(-1)![0]) <= sent.wallMs;
       const jobs = await this.#claims.holdAll(entries, sent);
       this.#mayHaveStrays = jobs.length < entries.length;
       await this.#start(jobs);
@@ -373,11 +379,12 @@ export class QueueWorker<T> implements Jobs<T> {
     await this.#until(() => isSettled || this.#isStopping);
   }
 
-  /** Sends commands on the worker's dedicated session, which is closed when the worker stops. */
-  async #send(commands: readonly Command[]): Promise<ReplyOrError[]> {
-    if (!this.#isStopping) this.#session ??= await this.#context.link.session();
+  /** Sends commands. Those that block use the worker's session, which is closed when it stops. */
+  async #send(commands: readonly Command[], blocks = true): Promise<ReplyOrError[]> {
+    const { link } = this.#context;
+    if (!this.#isStopping) this.#session ??= await link.session();
     if (this.#isStopping) throw new DbError("CLOSED", "the worker has stopped");
-    return (await this.#session!.callAll(commands, false)).map(valueOrThrow);
+    return (await (blocks ? this.#session! : link).callAll(commands, false)).map(valueOrThrow);
   }
 
   async #releaseStrays(): Promise<void> {
@@ -396,16 +403,7 @@ export class QueueWorker<T> implements Jobs<T> {
     await this.#until(() => this.#running === 0 || this.#isAbandoned);
     claims.isEnding = true;
     await claims.leave();
-    if (this.#failure === null) await this.#removeIdleWorkers();
-  }
-
-  /**
-   * Removes idle workers from the group. A leftover name is harmless, so an error is only reported.
-   */
-  async #removeIdleWorkers(): Promise<void> {
-    await this.#claims
-      .removeIdleWorkers()
-      .catch((error: unknown) => this.#reportError(error, null));
+    if (this.#failure === null) await claims.removeIdleWorkers().catch(this.#reportError);
   }
 }
 

@@ -102,7 +102,8 @@ export class Attempt {
     const commands = this.writes.toCommit();
     await this.link.after(accessOfAll(commands));
     for (const step of this.steps.values()) await step();
-    const replies = await committer.commit(this.#sizes.checking(await this.#connect()), commands);
+    const session = this.#session ?? (await this.#connect());
+    const replies = await committer.commit(this.#sizes.checking(session), commands);
     this.#release();
     return replies !== null;
   }
@@ -183,19 +184,20 @@ export class Attempt {
     const earlier =
       traits === null || injectedBugs.ownWritesNotRead ? [] : this.writes.affecting(keys, count);
     const isPreview = keys === null || earlier.length > 0;
-    const commands = (): Command[] => [...earlier.map((write) => write.command), command];
     const run = async (): Promise<ReplyOrError> => {
-      await this.link.after(isPreview ? accessOfAll(commands()) : accessOf(command));
-      const session = await this.#connect();
-      const watched = [...new Set([...extraKeys, ...commands().flatMap(keysIn)])];
-      const first = watched.length === 0 ? [] : [["WATCH", ...watched]];
+      const commands = [...earlier.map((write) => write.command), command];
+      await this.link.after(isPreview ? accessOfAll(commands) : accessOf(command));
+      const session = this.#session ?? (await this.#connect());
+      const watched = new Set(extraKeys);
+      for (const each of commands) for (const key of keysIn(each)) watched.add(key);
+      const pipeline: Command[] = watched.size === 0 ? [] : [["WATCH", ...watched]];
+      if (!isPreview) pipeline.push(command);
       const replies = await withoutEffect(
-        this.#sizes
-          .measuring(session, commands(), isPreview ? first : [...first, command], asBytes)
-          .then(allOrThrow),
+        this.#sizes.measuring(session, commands, pipeline, asBytes),
       );
+      replies.forEach(valueOrThrow);
       if (!isPreview) return replies.at(-1)!;
-      const previewed = (await this.#preview(commands(), asBytes))!;
+      const previewed = (await this.#preview(commands, asBytes))!;
       for (const [at, write] of earlier.entries()) pinChoice(write, previewed[at]!);
       // Watching is enough if the reply depends only on the watched keys.
       const mayDiffer = earlier.some(({ isRepeatable }) => !isRepeatable);
@@ -209,10 +211,6 @@ export class Attempt {
   #preview(commands: readonly Command[], asBytes: boolean): ReturnType<typeof commit> {
     return withoutEffect(commit(this.#session!, commands, PREVIEW, true, asBytes));
   }
-}
-
-function allOrThrow(replies: readonly ReplyOrError[]): ReplyOrError[] {
-  return replies.map(valueOrThrow);
 }
 
 /** @throws DbError `BAD_CALL` for a command that would act, or read, outside the transaction. */

@@ -3,9 +3,8 @@
 import { DbError } from "../../base/errors.ts";
 import type { ReplyOrError } from "../../resp/values.ts";
 import { keysIn, textOfWord, traitsOf } from "../command-keys.ts";
-import type { Command, LinkSession } from "../link.ts";
-
-type Sender = Pick<LinkSession, "callAll">;
+import type { Command } from "../link.ts";
+import type { Sender } from "./commit.ts";
 
 const SIZE_COMMANDS: Readonly<Record<string, string>> = { H: "HLEN", S: "SCARD", Z: "ZCARD" };
 
@@ -43,6 +42,7 @@ export class CollectionSizes {
   /** Returns a sender whose first pipeline also compares the sizes, which saves a round trip. */
   checking(session: Sender): Sender {
     let commands: readonly Command[] = this.#commands;
+    if (commands.length === 0) return session;
     return {
       callAll: async (pipeline, asBytes) => {
         const first = commands;

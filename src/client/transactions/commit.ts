@@ -27,7 +27,7 @@ export interface CommitMode {
 /** The replies of a transaction. Null means that it did not run, because its reads are outdated. */
 export type CommitReplies = readonly ReplyOrError[] | null;
 
-type Sender = Pick<LinkSession, "callAll">;
+export type Sender = Pick<LinkSession, "callAll" | "isLocal">;
 
 const ATTEMPTS = 32;
 /**
@@ -64,16 +64,17 @@ export class Committer {
       once === undefined && !this.#wasTokenRejected && writeRetries?.covers(commands) === true;
     const prefix = once ? "transaction " : OPTIONAL_TOKEN_PREFIX;
     const token = once || this.#hadOptionalToken ? prefix + randomToken(random) : null;
-    const mayHaveExpired = tokenExpiryCheck(clock);
+    const mayHaveExpired = token === null ? null : tokenExpiryCheck(clock);
     try {
-      const replies = await commit(session, commands, endOf(token), rollsBack, asBytes);
+      const isAtomic = rollsBack && !commands.every(isPlainSet);
+      const replies = await commit(session, commands, endOf(token), isAtomic, asBytes);
       if (this.#wasTokenRejected) writeRetries?.pauseTokens();
       return replies;
     } catch (error) {
       if (token === null || codeOf(error) !== "UNCERTAIN") throw error;
       const replies = await outcomeOf(this.#link, token, asBytes);
       // An expired token looks like one that was never used.
-      if (replies === null && mayHaveExpired()) throw error;
+      if (replies === null && mayHaveExpired!()) throw error;
       return replies;
     }
   }
@@ -106,9 +107,15 @@ export class Committer {
   }
 }
 
+/** It cannot fail once it is queued, so it needs no rollback, which costs a trial run. */
+function isPlainSet(command: Command): boolean {
+  return command[0] === "SET" && command.length === 3;
+}
+
 /** Returns a unique token with 128 random bits. */
 export function randomToken(random: Random): string {
-  return Array.from({ length: 4 }, () => random.uint32().toString(36)).join("-");
+  const part = (): string => random.uint32().toString(36);
+  return `${part()}-${part()}-${part()}-${part()}`;
 }
 
 /**
@@ -149,8 +156,9 @@ export async function commit(
   rollsBack = false,
   asBytes = false,
 ): Promise<CommitReplies> {
-  // MULTI is not pipelined, because if it were rejected, the commands would run individually.
   const multi = rollsBack ? ["MULTI", "ATOMIC"] : ["MULTI"];
+  if (session.isLocal) return resultOf(await session.callAll([multi, ...commands, end], asBytes));
+  // MULTI is not pipelined, because if it were rejected, the commands would run individually.
   throwIfDiscarded((await withoutEffect(session.callAll([multi], false)))[0]!);
   return resultOf(await session.callAll([...commands, end], asBytes));
 }

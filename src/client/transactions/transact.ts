@@ -9,17 +9,15 @@ import { Committer } from "./commit.ts";
 import { NO_RESULT } from "./no-result.ts";
 import { Transaction, type TransactionOptions } from "./transaction.ts";
 
+const CHECKS = { attempts: orInfinity(integerFrom(1)), once: aBoolean, signal: aSignal };
+
 /** See `Database.transaction`. */
 export async function transact<T>(
   link: OrderedLink,
   run: (tx: Transaction) => Promise<T> | T,
   options: TransactionOptions,
 ): Promise<T> {
-  checkOptions("db.transaction", options, {
-    attempts: orInfinity(integerFrom(1)),
-    once: aBoolean,
-    signal: aSignal,
-  });
+  checkOptions("db.transaction", options, CHECKS);
   checked("the callback of db.transaction", run, aFunction);
   const { attempts, once, signal } = options;
   const committer = new Committer(link, { attempts, once, rollsBack: true });
@@ -68,6 +66,7 @@ async function runCallback<T>(
     }
     await attempt.finish(outcome.status === "fulfilled");
   })();
+  if (attempt.reads > 0) return running.then(() => outcome!);
   const commitIfComplete = async (): Promise<boolean> => {
     const { length } = writes;
     if (length === 0 || attempt.reads > 0 || outcome?.status === "rejected") return false;

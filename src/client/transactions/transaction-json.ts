@@ -104,13 +104,8 @@ export class TransactionJson<T = unknown> {
 
   /** A read can take several steps, which must all see the same writes. */
   get #reads(): JsonDocument<T> {
-    const attempt = this.#attempt;
-    return new JsonDocument(
-      attempt.link,
-      this.key,
-      this.#steps,
-      attempt.reader(attempt.writes.length),
-    );
+    const { link, writes } = this.#attempt;
+    return new JsonDocument(link, this.key, this.#steps, this.#attempt.reader(writes.length));
   }
 
   /**

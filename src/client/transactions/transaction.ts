@@ -73,35 +73,31 @@ export class Transaction {
    * Reads and watches a key. Resolves with its value as a string, or with null if it does not
    * exist. The transaction is retried if the key changes before the commit.
    */
-  async get(key: string): Promise<string | null> {
-    return (await this.read([], "GET", key)) as string | null;
+  get(key: string): Promise<string | null> {
+    return this.#read(["GET", key]);
   }
 
   /** Like {@link get}, but resolves with the value as bytes. */
-  async getBytes(key: string): Promise<Buffer | null> {
-    return (await this.#attempt.read([], ["GET", key], true)) as Buffer | null;
+  getBytes(key: string): Promise<Buffer | null> {
+    return this.#read(["GET", key], true);
   }
 
   /** Reads and watches several keys. The result has null for each key without a string value. */
   mget(keys: readonly string[]): Promise<(string | null)[]>;
   async mget(first: readonly string[], ...more: readonly string[]): Promise<(string | null)[]> {
     const keys = keysOf(first, more);
-    return keys.length === 0
-      ? []
-      : ((await this.#attempt.read([], ["MGET", ...keys], false)) as (string | null)[]);
+    return keys.length === 0 ? [] : this.#read(["MGET", ...keys]);
   }
 
   /** Watches keys or arrays of keys, and resolves with the number of them that exist. */
   async exists(...given: readonly (string | readonly string[])[]): Promise<number> {
     const keys = given.flat();
-    return keys.length === 0
-      ? 0
-      : ((await this.#attempt.read([], ["EXISTS", ...keys], false)) as number);
+    return keys.length === 0 ? 0 : this.#read(["EXISTS", ...keys]);
   }
 
   /** Watches a key, and resolves with its TTL as `Database.ttl` does. */
   async ttl(key: string): Promise<number | null> {
-    const ms = (await this.read([], "PTTL", key)) as number;
+    const ms = await this.#read<number>(["PTTL", key]);
     if (ms === -2) return null;
     return ms === -1 ? Infinity : ms;
   }
@@ -191,5 +187,9 @@ export class Transaction {
   /** Buffers any write command for the commit. */
   write(...words: readonly Word[]): void {
     this.#attempt.write(words);
+  }
+
+  #read<T>(command: readonly Word[], asBytes = false): Promise<T> {
+    return this.#attempt.read([], command, asBytes) as Promise<T>;
   }
 }

@@ -1,5 +1,6 @@
 // The checksummed framing of Raft log entries, which is used both between a node and a backup and
 // in the backup's files. For the layout, see docs/internals/backups.md.
+import { bufferPool } from "../../base/buffer-pool.ts";
 import { viewOf } from "../../base/bytes.ts";
 import { crc32 } from "../../base/checksum.ts";
 import { DbError } from "../../base/errors.ts";
@@ -17,10 +18,10 @@ export interface EntryFrame extends Entry {
   readonly bytes: Uint8Array;
 }
 
-/** Encodes entries as consecutive frames in a newly allocated buffer. */
+/** Encodes entries as consecutive frames in a buffer that may be released to the pool. */
 export function framesOf(entries: readonly Entry[]): Buffer {
   const length = entries.reduce((sum, { data }) => sum + HEADER_BYTES + data.length, 0);
-  const bytes = Buffer.allocUnsafe(length);
+  const bytes = bufferPool.acquire(length).subarray(0, length);
   let at = 0;
   for (const { index, term, type, data } of entries) {
     bytes.writeUInt32LE(data.length, at + 4);
@@ -55,6 +56,10 @@ export class EntryFrameReader {
    * @throws DbError `BACKUP_DAMAGED` if a checksum is invalid.
    */
   add(piece: Uint8Array): EntryFrame[] {
+    // Copy only the bytes that complete the pending frame.
+    const missing = this.#neededBytes - this.#pendingBytes;
+    if (this.#pendingBytes > 0 && piece.length > missing)
+      return [...this.add(piece.subarray(0, missing)), ...this.add(piece.subarray(missing))];
     this.#pending.push(piece);
     this.#pendingBytes += piece.length;
     if (this.#pendingBytes < this.#neededBytes) return [];

@@ -1,5 +1,6 @@
 // Keeps a replica's newest snapshot, and the value log files that it may refer to, readable for a
 // backup. The hold exists only in memory, so it ends when the node stops.
+import { bufferPool } from "../../base/buffer-pool.ts";
 import { codeOf, DbError } from "../../base/errors.ts";
 import { failpoints } from "../../base/failpoints.ts";
 import type { HeldValueFiles } from "../../storage/disk/value-file-deletion.ts";
@@ -92,12 +93,13 @@ export class HeldBase {
   }
 
   /**
-   * Reads a range of one of the held files. The result is shorter at the end of the file.
+   * Reads a range of one of the held files. The result is shorter at the end of the file, and the
+   * caller may release it to the buffer pool.
    *
    * @throws DbError `REFUSED` if the file is not held, and the disk's errors.
    */
   async read(number: number, offset: number, length: number): Promise<Buffer> {
-    const reading = this.#read(number, Buffer.allocUnsafeSlow(length), offset);
+    const reading = this.#read(number, bufferPool.acquire(length).subarray(0, length), offset);
     this.#reads.add(reading);
     try {
       return await reading;

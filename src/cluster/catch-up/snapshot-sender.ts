@@ -173,9 +173,8 @@ export class SnapshotSender {
     follower.snapshot.speed.record(nowMs, 0);
     catchUp.reportSnapshotIndex(to, index);
     failpoints.reached?.("send.started");
-    const history = this.#history.get(to) ?? { attempts: 0, why: FIRST_REASON };
+    const history = this.#history.getOrInsert(to, { attempts: 0, why: FIRST_REASON });
     history.attempts++;
-    this.#history.set(to, history);
     const { attempts: attempt, why } = history;
     report("info", "sending a snapshot", { to, index, attempt, why });
     this.#pump(follower, follower.snapshot);

@@ -44,12 +44,8 @@ export class WalRetention {
 
   /** Retains a shard's entries from `index` on for a backup. An index of 0 ends the retention. */
   retainForBackup(name: string, shard: number, index: number): void {
-    const needs: BackupNeeds = this.#backups.get(name) ?? {
-      from: new Map(),
-      inherited: new Map(),
-      seenMs: 0,
-    };
-    this.#backups.set(name, needs);
+    const none: BackupNeeds = { from: new Map(), inherited: new Map(), seenMs: 0 };
+    const needs = this.#backups.getOrInsert(name, none);
     needs.inherited.delete(shard);
     if (index > 0) needs.from.set(shard, index);
     else needs.from.delete(shard);

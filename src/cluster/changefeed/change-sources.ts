@@ -55,15 +55,8 @@ export class ChangeSources {
       for (const id of deps.members.ids())
         if (id !== deps.identity.nodeId) this.remote.hold(id, timeMs);
     });
-    this.remote = new RemoteChangeSources(
-      environment,
-      deps.counterBase,
-      deps.hlc,
-      deps.transport,
-      this.#local,
-      this.parts,
-      this.holds,
-    );
+    const { parts, holds } = this;
+    this.remote = new RemoteChangeSources({ ...deps, source: this.#local, parts, holds });
     this.order = new WriteOrder(deps);
     this.#startedMs = deps.startedAt.monotonicMs;
   }

@@ -39,9 +39,7 @@ export class ChangeWaiters {
   add(waiter: ChangeWaiter): void {
     let node = this.#root;
     for (const byte of waiter.filter.prefix.subarray(0, DEPTH_MAX)) {
-      const next = node.next.get(byte) ?? new PrefixNode();
-      node.next.set(byte, next);
-      node = next;
+      node = node.next.getOrInsertComputed(byte, () => new PrefixNode());
     }
     node.waiters.add(waiter);
     this.#all.add(waiter);

@@ -25,33 +25,25 @@ const EMPTY_REPLY = { isKnown: false, untilMs: 0, untilCount: 0, cursor: 0, rang
 
 type FeedRequestFields = Omit<FeedRequest, "kind" | "request">;
 
+interface RemoteChangeSourcesDeps {
+  readonly environment: NodeEnvironment;
+  readonly hlc: HybridClock;
+  readonly transport: PeerTransport;
+  readonly source: LocalChangeSource;
+  readonly parts: ValueParts;
+  readonly holds: ChangeHolds;
+  readonly counterBase: number;
+}
+
 /** The request methods return null if the other node cannot serve them or does not reply. */
 export class RemoteChangeSources {
-  readonly #environment: NodeEnvironment;
-  readonly #hlc: HybridClock;
-  readonly #transport: PeerTransport;
-  readonly #source: LocalChangeSource;
-  readonly #parts: ValueParts;
-  readonly #holds: ChangeHolds;
+  readonly #deps: RemoteChangeSourcesDeps;
   readonly #pending = new Map<number, { to: number; end: (reply: FeedReply | null) => void }>();
   #lastRequest: number;
 
-  constructor(
-    environment: NodeEnvironment,
-    counterBase: number,
-    hlc: HybridClock,
-    transport: PeerTransport,
-    source: LocalChangeSource,
-    parts: ValueParts,
-    holds: ChangeHolds,
-  ) {
-    this.#environment = environment;
-    this.#hlc = hlc;
-    this.#transport = transport;
-    this.#holds = holds;
-    this.#parts = parts;
-    this.#source = source;
-    this.#lastRequest = counterBase;
+  constructor(deps: RemoteChangeSourcesDeps) {
+    this.#deps = deps;
+    this.#lastRequest = deps.counterBase;
   }
 
   async stretches(to: number, shard: number): Promise<Stretch[] | null> {
@@ -90,12 +82,12 @@ export class RemoteChangeSources {
     const after = { timeMs: 0, count: 0 };
     const fields = requestOf({ shard: 0, after, filter: { database: null, prefix: NOTHING } });
     const hold = { timeMs: timeMs ?? 0 };
-    this.#transport.send(to, { kind: "feedRequest", request: 0, ...fields, hold });
+    this.#deps.transport.send(to, { kind: "feedRequest", request: 0, ...fields, hold });
   }
 
   #request(to: number, fields: FeedRequestFields): Promise<FeedReply | null> {
     const request = ++this.#lastRequest;
-    const isSent = this.#transport.send(to, { kind: "feedRequest", request, ...fields });
+    const isSent = this.#deps.transport.send(to, { kind: "feedRequest", request, ...fields });
     if (!isSent) return Promise.resolve(null);
     return new Promise((resolve) => {
       const end = (reply: FeedReply | null): void => {
@@ -104,13 +96,13 @@ export class RemoteChangeSources {
         resolve(reply);
       };
       const timeoutMs = fields.waitMs + limits.feedReplicaStalenessMsMax;
-      const timer = this.#environment.scheduler.after(timeoutMs, () => end(null));
+      const timer = this.#deps.environment.scheduler.after(timeoutMs, () => end(null));
       this.#pending.set(request, { to, end });
     });
   }
 
   onReply(from: number, reply: FeedReply): void {
-    this.#hlc.observe(reply.hlcMs);
+    this.#deps.hlc.observe(reply.hlcMs);
     const open = this.#pending.get(reply.request);
     if (open?.to === from) open.end({ ...reply, data: Buffer.from(reply.data ?? NOTHING) });
   }
@@ -121,18 +113,18 @@ export class RemoteChangeSources {
 
   onRequest(from: number, request: FeedRequest): void {
     if (request.hold !== undefined)
-      return this.#holds.onAnnounced(from, request.hold.timeMs || null);
+      return this.#deps.holds.onAnnounced(from, request.hold.timeMs || null);
     const own = { ...request, prefix: Buffer.from(request.prefix ?? NOTHING) };
-    this.#serve(from, own).catch(this.#environment.onFatal);
+    this.#serve(from, own).catch(this.#deps.environment.onFatal);
   }
 
   async #serve(to: number, fields: FeedRequest & { readonly prefix: Uint8Array }): Promise<void> {
-    const { clock, scheduler } = this.#environment;
+    const { clock, scheduler } = this.#deps.environment;
     const result = await this.#buildReply(to, fields);
-    const hlcMs = this.#hlc.latestMs;
+    const hlcMs = this.#deps.hlc.latestMs;
     const reply: FeedReply = { kind: "feedReply", request: fields.request, hlcMs, ...result };
     const endMs = clock.monotonicMs() + limits.feedReplicaStalenessMsMax;
-    while (!this.#transport.send(to, reply) && clock.monotonicMs() < endMs) {
+    while (!this.#deps.transport.send(to, reply) && clock.monotonicMs() < endMs) {
       await sleep(scheduler, SEND_RETRY_MS);
     }
   }
@@ -144,11 +136,11 @@ export class RemoteChangeSources {
     const { shard, prefix, waitMs, cursor, type, bytesMax } = fields;
     if (fields.part !== undefined) {
       const query = { ...fields.part, shard, database: fields.database, key: prefix };
-      const data = await this.#parts.read(from, query);
+      const data = await this.#deps.parts.read(from, query);
       return { ...EMPTY_REPLY, isKnown: data !== null, data: data ?? NOTHING };
     }
     if (type === FeedRequestType.ranges) {
-      const ranges = this.#source.stretches(shard).flatMap(({ after, until }) => {
+      const ranges = this.#deps.source.stretches(shard).flatMap(({ after, until }) => {
         return [after.timeMs, after.count, until.timeMs, until.count];
       });
       return { ...EMPTY_REPLY, data: NOTHING, ranges };
@@ -159,8 +151,8 @@ export class RemoteChangeSources {
       fields.untilMs === 0 ? null : { timeMs: fields.untilMs, count: fields.untilCount };
     const found =
       type === FeedRequestType.keys
-        ? this.#source.keys({ shard, after, filter, cursor })
-        : await this.#source.changes({ shard, after, filter, waitMs, until, bytesMax });
+        ? this.#deps.source.keys({ shard, after, filter, cursor })
+        : await this.#deps.source.changes({ shard, after, filter, waitMs, until, bytesMax });
     if (found === null) return { ...EMPTY_REPLY, data: NOTHING };
     const { data, until: end } = found;
     const known = { isKnown: true, untilMs: end.timeMs, untilCount: end.count, data };

@@ -134,9 +134,7 @@ export class WriteOrder implements TimestampGate {
   /** Returns the other members that can vote in some shard. */
   #peers(): number[] {
     const { members, identity } = this.#deps;
-    return members
-      .ids()
-      .filter((id) => id !== identity.nodeId && members.failureDomainOf(id).isReplica !== true);
+    return members.ids().filter((id) => id !== identity.nodeId && !members.isReadReplica(id));
   }
 
   #appliedMs(): number {

@@ -23,6 +23,7 @@ import { findLog, readFrames, requireFrame } from "../../wal/recovery.ts";
 import { type FrameSource, replay } from "../../wal/replay.ts";
 import type { WalTruncation } from "../../wal/wal-types.ts";
 import { type ReadOnlyValueLog, ValuesCheck, type ValuesReport } from "./check-values.ts";
+import { requireDataDirectory } from "./convert-directory.ts";
 import { type Identity, loadIdentity } from "./identity.ts";
 import { WalRecovery } from "./wal-recovery.ts";
 import { originOf, loadShards } from "./shard-list.ts";
@@ -81,13 +82,7 @@ export async function checkDirectory(
   directory: string,
   onProgress: CheckProgress = () => {},
 ): Promise<CheckReport> {
-  const names = await disk.list(directory);
-  // Do not write anything, not even a lock file, into a directory that is not Kvorum's.
-  if (!KNOWN_NAMES.some((name) => names.includes(name))) {
-    const what =
-      names.length === 0 ? "is empty or does not exist" : "is not a Kvorum data directory";
-    throw new DbError("NOT_A_DATA_DIRECTORY", `${directory} ${what}`);
-  }
+  await requireDataDirectory(disk, directory, KNOWN_NAMES);
   const lock = await disk.lock(directory);
   try {
     return await new DirectoryCheck(disk, scheduler, directory, onProgress).run();

@@ -85,15 +85,12 @@ export class ReadOnlyValueLog implements ValueLog {
 
   /** Returns null if the file is missing. */
   open(number: number): Promise<DiskFile | null> {
-    let file = this.#files.get(number);
-    if (file === undefined) {
-      file = this.#disk.open(this.pathOf(number), { mode: "read" }).catch((error: unknown) => {
+    return this.#files.getOrInsertComputed(number, () =>
+      this.#disk.open(this.pathOf(number), { mode: "read" }).catch((error: unknown) => {
         if (codeOf(error) !== "ENOENT") throw error;
         return null;
-      });
-      this.#files.set(number, file);
-    }
-    return file;
+      }),
+    );
   }
 
   async read(place: EntryLocation): Promise<Buffer> {
@@ -320,12 +317,10 @@ class ShardCheck {
     kind: EntryKindName,
     file: number,
   ): CorruptEntryList {
-    let entries = byFile.get(file);
-    if (entries === undefined) {
-      entries = new CorruptEntryList(this.#log.pathOf(file), kind);
-      byFile.set(file, entries);
-    }
-    return entries;
+    return byFile.getOrInsertComputed(
+      file,
+      () => new CorruptEntryList(this.#log.pathOf(file), kind),
+    );
   }
 
   async #readValues(number: number, records: Uint32Array): Promise<void> {

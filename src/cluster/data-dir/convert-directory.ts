@@ -91,11 +91,15 @@ export async function convertDirectory(
   }
 }
 
-/** @throws DbError `NOT_A_DATA_DIRECTORY` if the directory has no identity file. */
-export async function requireDataDirectory(disk: Disk, directory: string): Promise<void> {
+/** @throws DbError `NOT_A_DATA_DIRECTORY` if the directory has none of the files in `anyOf`. */
+export async function requireDataDirectory(
+  disk: Disk,
+  directory: string,
+  anyOf: readonly string[] = [IDENTITY_FILE],
+): Promise<void> {
   const names = await disk.list(directory);
   // Do not write anything, not even a lock file, into a directory that is not Kvorum's.
-  if (!names.includes(IDENTITY_FILE)) {
+  if (!anyOf.some((name) => names.includes(name))) {
     const what =
       names.length === 0 ? "is empty or does not exist" : "is not a Kvorum data directory";
     throw new DbError("NOT_A_DATA_DIRECTORY", `${directory} ${what}`);

@@ -182,13 +182,8 @@ export function newClusterId(random: Random): string {
 
 function checksumOf(identity: Identity, engine?: Engine): number {
   const { clusterId, nodeId, hashSeed, firstVoters } = identity;
-  const fields = [
-    clusterId,
-    nodeId,
-    hashSeed,
-    firstVoters,
-    ...(engine === undefined ? [] : [engine]),
-  ];
+  const fields: unknown[] = [clusterId, nodeId, hashSeed, firstVoters];
+  if (engine !== undefined) fields.push(engine);
   return crc32OfText(JSON.stringify(fields));
 }
 

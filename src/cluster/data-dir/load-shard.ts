@@ -83,12 +83,13 @@ export class ShardLoader {
     // for the state of the split after another restart.
     if (file === null && origin.splitFrom !== undefined) await store.clear();
     const values = await this.#openValues(id, file === null ? origin.splitFrom : undefined);
-    const applier = this.newApplier(id, values);
+    let applier = this.newApplier(id, values);
     let conf: ConfState = { ...EMPTY_CONF, voters };
     if (file !== null) {
       const installer = new SnapshotInstaller(applier, this.#cacheBytes());
       conf = (await store.read(file, installer)).conf;
       file = { ...file, bytes: installer.addedBytes };
+      applier = options.states?.get(id) ?? applier;
     }
     const entries = recovered.tailAfter(index);
     if (values !== null) {

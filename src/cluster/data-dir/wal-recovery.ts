@@ -61,11 +61,6 @@ export class WalRecovery implements WalVisitor {
   }
 
   #shard(shard: number): RecoveredShard {
-    let recovered = this.shards.get(shard);
-    if (recovered === undefined) {
-      recovered = new RecoveredShard();
-      this.shards.set(shard, recovered);
-    }
-    return recovered;
+    return this.shards.getOrInsertComputed(shard, () => new RecoveredShard());
   }
 }

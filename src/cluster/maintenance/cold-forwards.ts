@@ -26,21 +26,19 @@ export class ColdForwards {
     this.#dispatch = dispatch;
   }
 
-  /**
-   * Passes a forwarded operation on, immediately or once it and its predecessors have their keys.
-   */
-  accept(shard: LocalShard, from: number, forward: Forward): void {
+  /** Keeps an operation until it and its predecessors have their keys, unless they have them. */
+  tryHold(shard: LocalShard, from: number, forward: Forward): boolean {
     const isFree = this.#queued.size === 0 || injectedBugs.diskReadOvertaken;
     const queue = isFree ? undefined : this.#queued.get(keyOf(from, forward));
     if (queue !== undefined) {
       // Prefetch, so that the keys of a pipeline are read concurrently.
       if (shard.memory.cache?.isFull === false) void this.#loadKeys(shard, forward);
       queue.push(copyOf(forward));
-      return;
+      return true;
     }
     const loading = this.#loadKeys(shard, forward);
-    if (loading === null) this.#dispatch(from, forward);
-    else void this.#dispatchWhenLoaded(shard, from, copyOf(forward), loading);
+    if (loading !== null) void this.#dispatchWhenLoaded(shard, from, copyOf(forward), loading);
+    return loading !== null;
   }
 
   async #dispatchWhenLoaded(

@@ -171,8 +171,7 @@ export class EntryRepair {
    */
   #begin(corruptEntry: CorruptEntry): Promise<void> | null {
     const { scheduler } = this.#deps.environment;
-    let release = (): void => {};
-    const ended = new Promise<void>((resolve) => (release = resolve));
+    const { promise: ended, resolve: release } = Promise.withResolvers<void>();
     const [sinceMs, requests, outcomes] = [this.#nowMs, new Map(), new Map()];
     const repair = {
       corruptEntry,

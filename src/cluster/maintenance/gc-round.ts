@@ -87,3 +87,19 @@ export async function runRound(
 export function garbageOf(files: readonly { bytes: number; usedBytes: number }[]): number {
   return files.reduce((sum, { bytes, usedBytes }) => sum + bytes - usedBytes, 0);
 }
+
+/** Chooses files whose live data fits in `leftBytes`. The first may take half of `spareBytes`. */
+export function filesWithin<File extends { readonly usedBytes: number }>(
+  candidates: readonly File[],
+  leftBytes: number,
+  spareBytes: number,
+): File[] {
+  const chosen: File[] = [];
+  for (const file of candidates) {
+    const fitsAlone = chosen.length === 0 && file.usedBytes * 2 <= spareBytes;
+    if (file.usedBytes > Math.max(0, leftBytes) && !fitsAlone) continue;
+    chosen.push(file);
+    leftBytes -= file.usedBytes;
+  }
+  return chosen;
+}

@@ -8,7 +8,14 @@ import type { NodeEnvironment } from "../node-environment.ts";
 import { isPlannedAt } from "../rebalance/shard-plan.ts";
 import type { DiskSpace } from "../resources/disk-space.ts";
 import { diskBytesOf, type InheritedFile, inheritedFilesOf } from "../resources/shared-files.ts";
-import { BACKOFF_MS, GAIN_FRACTION_MIN, garbageOf, runRound, thresholdsFor } from "./gc-round.ts";
+import {
+  BACKOFF_MS,
+  GAIN_FRACTION_MIN,
+  garbageOf,
+  runRound,
+  thresholdsFor,
+  filesWithin,
+} from "./gc-round.ts";
 import type { Identity } from "../data-dir/identity.ts";
 import type { LocalShard, LocalShards } from "../local-shards.ts";
 import type { MigrationSources } from "../rebalance/migration/migration-sources.ts";
@@ -159,15 +166,8 @@ export class InheritedFilesGc {
     const diskBytes = diskBytesOf(this.#deps.shards.values());
     this.#peakBytes = Math.max(this.#peakBytes, diskBytes + this.#liveBytes * GROWTH_FRACTION);
     const spareBytes = this.#spareBytesFor(shardsOf(candidates));
-    let leftBytes = Math.min(this.#peakBytes - diskBytes, spareBytes / 4);
-    const chosen: File[] = [];
-    for (const file of candidates) {
-      const fitsAlone = chosen.length === 0 && file.usedBytes * 2 <= spareBytes;
-      if (file.usedBytes > Math.max(0, leftBytes) && !fitsAlone) continue;
-      chosen.push(file);
-      leftBytes -= file.usedBytes;
-    }
-    return chosen;
+    const leftBytes = Math.min(this.#peakBytes - diskBytes, spareBytes / 4);
+    return filesWithin(candidates, leftBytes, spareBytes);
   }
 
   /** Returns the free disk space beyond what the next snapshot of any of these shards needs. */

@@ -1,5 +1,6 @@
 // The background maintenance of one replica: it triggers eviction, compacts memory, and decides
 // when to save a snapshot so that the Raft log can be truncated.
+import { Wakeup } from "../../base/wakeups.ts";
 import { limits } from "../../base/limits/limits.ts";
 import { collectDropped } from "../../base/dropped-memory.ts";
 import { codeOf } from "../../base/errors.ts";
@@ -178,7 +179,7 @@ export class ShardMaintenance {
     if (this.replayThrottle > 0) this.#deps.snapshots.expedite();
     this.#deps.cache?.check();
     this.#deps.diskSpace.afterApply();
-    this.#scheduleCompaction();
+    if ((this.#replica.wakeups.raised & Wakeup.garbage) !== 0) this.#scheduleCompaction();
     const bytes = this.#replica.appends.appendedBytes - this.#logBytesAtSnapshot;
     // Balance the costs: saving a large state for a short log is wasteful, but a long log slows
     // startup.
@@ -440,7 +441,9 @@ export class ShardMaintenance {
    */
   #scheduleCompaction(): void {
     const { keyspace } = this.#replica;
-    if (this.#isCompacting || !keyspace.needsCleaning || this.#yieldsToExpiry) return;
+    if (this.#isCompacting) return;
+    if (keyspace.isClean) return keyspace.wakeups.clear(Wakeup.garbage);
+    if (!keyspace.needsCleaning || this.#yieldsToExpiry) return;
     this.#isCompacting = true;
     this.#deps.environment.scheduler.soon(() => {
       this.#isCompacting = false;

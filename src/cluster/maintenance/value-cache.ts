@@ -289,12 +289,8 @@ export class ValueCache implements CacheLimit {
     for (const shard of this.#shards.values()) {
       if (shard.values!.isClosed) continue;
       const offloader = shard.replica.keyspace.offloader!;
-      const progress = all.get(offloader) ?? {
-        scan: offloader.scanCount,
-        leftBytes: null,
-        credit: 0,
-      };
-      all.set(offloader, progress);
+      const fresh = { scan: offloader.scanCount, leftBytes: null, credit: 0 };
+      const progress = all.getOrInsert(offloader, fresh);
       const bytes = shard.memory.dataBytes;
       if (progress.leftBytes !== null) {
         if (bytes <= progress.leftBytes) continue;

@@ -17,6 +17,7 @@ import {
   type GcThresholds,
   runRound,
   thresholdsFor,
+  filesWithin,
 } from "./gc-round.ts";
 import type { InheritedFilesGc } from "./inherited-files-gc.ts";
 import type { LocalShards } from "../local-shards.ts";
@@ -335,15 +336,8 @@ export class ValueLogGc {
     // Use half of the remaining overhead. The other half is for the rewritten leaves and for
     // concurrent writes.
     const part = (ROUND_OVERHEAD_MAX - this.#overhead()) / 2;
-    let leftBytes = Math.min(scaleBytes * Math.max(part, 1 / 16), this.spareBytes / 4);
-    const chosen: ValueFileUsage[] = [];
-    for (const file of candidates) {
-      const fitsAlone = chosen.length === 0 && file.usedBytes * 2 <= this.spareBytes;
-      if (file.usedBytes > Math.max(0, leftBytes) && !fitsAlone) continue;
-      chosen.push(file);
-      leftBytes -= file.usedBytes;
-    }
-    return chosen;
+    const leftBytes = Math.min(scaleBytes * Math.max(part, 1 / 16), this.spareBytes / 4);
+    return filesWithin(candidates, leftBytes, this.spareBytes);
   }
 
   /**

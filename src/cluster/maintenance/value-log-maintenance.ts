@@ -218,10 +218,7 @@ export class ValueLogMaintenance {
       if (corrupt === null) return true;
       const { error, at } = corrupt;
       const id = operationCommandId(view, at);
-      if (this.#hasLearners && !this.entries.isBeyondRepair(error)) {
-        this.entries.blockApplyOn(error);
-        return false;
-      }
+      if (this.#hasLearners && this.#waitsForRepair(error)) return false;
       // If the keys of a corrupt leaf were salvaged just before a crash, no snapshot has them.
       const mayBeAcknowledged = index <= this.#startupIndex || isFinalizeStep(id);
       const isSalvaged = mayBeAcknowledged && this.entries.salvageFor(error);

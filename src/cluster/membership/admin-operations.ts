@@ -67,22 +67,12 @@ export class AdminOperations {
     if (this.#leader === id && this.#deps.shards.system.replica.conf.voters.length > 1) {
       await this.transferLeadership(0);
     }
-    await this.#request({
-      kind: "adminRequest",
-      action: AdminAction.removeNode,
-      nodeId: id,
-      dryRun: false,
-    });
+    await this.#request(adminRequest(AdminAction.removeNode, id));
   }
 
   /** Throws the error with which {@link remove} would be rejected, without changing anything. */
   async checkRemoval(id: number): Promise<void> {
-    await this.#request({
-      kind: "adminRequest",
-      action: AdminAction.removeNode,
-      nodeId: id,
-      dryRun: true,
-    });
+    await this.#request(adminRequest(AdminAction.removeNode, id, true));
   }
 
   /**
@@ -94,12 +84,7 @@ export class AdminOperations {
   async transferLeadership(to: number): Promise<number> {
     const before = this.#leader;
     if (to !== 0 && to === before) return to;
-    await this.#request({
-      kind: "adminRequest",
-      action: AdminAction.transferLeadership,
-      nodeId: to,
-      dryRun: false,
-    });
+    await this.#request(adminRequest(AdminAction.transferLeadership, to));
     const hasMoved = (): boolean => this.#leader !== 0 && this.#leader !== before;
     await this.#deps.waiters.waitUntil(hasMoved, LEADER_MS_MAX);
     return this.#leader;
@@ -107,8 +92,7 @@ export class AdminOperations {
 
   /** Kills the long-running script or function, on the leaders of all shards. */
   async killScript(isFunction: boolean): Promise<void> {
-    const action = isFunction ? AdminAction.killFunction : AdminAction.killScript;
-    const request: AdminRequest = { kind: "adminRequest", action, nodeId: 0, dryRun: false };
+    const request = adminRequest(isFunction ? AdminAction.killFunction : AdminAction.killScript, 0);
     const leaders = new Map(this.#leaders().map((leaderOf) => [leaderOf(), leaderOf]));
     const results = await Promise.allSettled(
       [...leaders.values()].map((leaderOf) => this.#request(request, leaderOf)),
@@ -287,6 +271,14 @@ export class AdminOperations {
       return uncertain(`the leader, node ${leader}, did not respond: ${error.message}`);
     }
   }
+}
+
+function adminRequest(
+  action: AdminRequest["action"],
+  nodeId: number,
+  dryRun = false,
+): AdminRequest {
+  return { kind: "adminRequest", action, nodeId, dryRun };
 }
 
 function reply(outcome: AdminReply["outcome"], detail = ""): AdminReply {

@@ -31,8 +31,6 @@ export class JoinRejectionFilter {
     if (!isMember) return true;
     if (kind !== "refusedByPeer") return false;
     const nowMs = this.#clock.monotonicMs();
-    const sinceMs = this.#firstRejectedMs.get(remote) ?? nowMs;
-    this.#firstRejectedMs.set(remote, sinceMs);
-    return nowMs - sinceMs < JOIN_MS_MAX;
+    return nowMs - this.#firstRejectedMs.getOrInsert(remote, nowMs) < JOIN_MS_MAX;
   }
 }

@@ -31,6 +31,9 @@ interface StoredJoinState {
 /** The state of a node that is not a member yet. Every change is synced before it is acted on. */
 export class JoinState {
   readonly path: string;
+  readonly token: string;
+  readonly candidate: number;
+  readonly bootstrapId: string;
   readonly #disk: Disk;
   readonly #directory: string;
   #stored: StoredJoinState;
@@ -40,6 +43,9 @@ export class JoinState {
     this.#disk = disk;
     this.#directory = directory;
     this.#stored = stored;
+    this.token = stored.token;
+    this.candidate = stored.candidate;
+    this.bootstrapId = stored.bootstrapId;
     this.path = `${directory}/${JOIN_STATE_FILE}`;
   }
 
@@ -59,18 +65,6 @@ export class JoinState {
     });
     await state.#save();
     return state;
-  }
-
-  get token(): string {
-    return this.#stored.token;
-  }
-
-  get candidate(): number {
-    return this.#stored.candidate;
-  }
-
-  get bootstrapId(): string {
-    return this.#stored.bootstrapId;
   }
 
   get promisedTo(): string {

@@ -3,14 +3,14 @@
 import { codeOf, DbError } from "../../base/errors.ts";
 import { type Scheduler, sleep } from "../../platform/clock.ts";
 import type { Random } from "../../platform/random.ts";
-import { JoinOutcome } from "../../transport/generated/messages.ts";
+import { JoinOutcome, type Member as WireMember } from "../../transport/generated/messages.ts";
 import type { NodeAddress } from "../../transport/generated/messages.ts";
 import type { PeerAddress } from "../../transport/dialer.ts";
 import type { JoinReply, JoinRequest } from "../../transport/peer-message.ts";
 import { RELEASE_RULE } from "../../transport/peer-connection.ts";
 import type { PeerTransport } from "../../transport/peer-transport.ts";
 import type { Identity } from "../data-dir/identity.ts";
-import type { MemberAddress } from "./member-list.ts";
+import type { Member, MemberAddress } from "./member-list.ts";
 
 /** The leader replies only after the new member's entry is applied, which can take a while. */
 const REPLY_MS_MAX = 5_000;
@@ -61,13 +61,12 @@ export function fromWire({
   isReplica,
 }: WireLocation): MemberAddress | undefined {
   if (address === undefined) return undefined;
-  const { host, peerPort, clientPort, clusterPort, httpPort } = address;
   const placement = {
     ...(zone && { zone }),
     ...(hostLabel && { hostLabel }),
     ...(isReplica && { isReplica }),
   };
-  return { host, peerPort, clientPort, clusterPort, httpPort, ...placement };
+  return { ...toWire(address), ...placement };
 }
 
 /**
@@ -82,18 +81,8 @@ export function joinRequest(
   release: string,
   lacksPassword = false,
 ): JoinRequest {
-  return {
-    kind: "joinRequest",
-    nodeId,
-    incarnation: 0,
-    address: toWire(address),
-    zone: address.zone ?? "",
-    hostLabel: address.hostLabel ?? "",
-    isReplica: address.isReplica ?? false,
-    lacksPassword,
-    release,
-    token,
-  };
+  const member = wireMember({ ...address, id: nodeId, token });
+  return { kind: "joinRequest", ...member, lacksPassword, release, token };
 }
 
 /**
@@ -185,4 +174,16 @@ export class JoinBackoff {
     this.#pauseMs = Math.min(PAUSE_MS_MAX, this.#pauseMs * 1.5);
     return sleep(this.#scheduler, delayMs);
   }
+}
+
+/** Converts an entry of the member list to its wire format. */
+export function wireMember(member: Member): WireMember {
+  return {
+    nodeId: member.id,
+    incarnation: 0,
+    address: toWire(member),
+    zone: member.zone ?? "",
+    hostLabel: member.hostLabel ?? "",
+    isReplica: member.isReplica ?? false,
+  };
 }

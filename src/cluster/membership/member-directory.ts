@@ -104,6 +104,10 @@ export class MemberDirectory {
     return this.#failureDomainOf;
   }
 
+  isReadReplica(id: number): boolean {
+    return this.#failureDomainOf(id).isReplica === true;
+  }
+
   /**
    * The newest member list that this node has seen. After a restart, it can come from the cache
    * file and be newer than `appliedList`.
@@ -158,11 +162,12 @@ export class MemberDirectory {
   /**
    * Records the addresses that other nodes have reported, and connects to any that have changed.
    */
-  recordAddresses(members: readonly WireMember[]): void {
+  recordAddresses(members: readonly WireMember[], isSecondHand = false): void {
     let hasChanged = false;
     for (const { nodeId, address } of members) {
       if (nodeId === 0 || nodeId === this.self.id || address === undefined) continue;
-      if (this.addresses.overrideAddress({ ...address, id: nodeId, token: "" })) hasChanged = true;
+      const member = { ...address, id: nodeId, token: "" };
+      if (this.addresses.overrideAddress(member, isSecondHand)) hasChanged = true;
     }
     if (hasChanged) this.connect();
   }

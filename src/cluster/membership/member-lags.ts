@@ -155,6 +155,12 @@ export class MemberLags {
     return [...lags, ...outside.map((nodeId) => ({ nodeId, bytes: 0, ms: 0 }))];
   }
 
+  /** The members whose lag is excessive. */
+  lagging(): Set<number> {
+    const excessive = this.list().filter(isLagExcessive);
+    return new Set(excessive.map(({ nodeId }) => nodeId));
+  }
+
   #lagAt(match: number): Omit<MemberLag, "nodeId"> {
     const samples = this.#samples;
     // Search from the end, because a member is usually almost up to date.

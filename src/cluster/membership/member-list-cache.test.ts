@@ -1,43 +1,25 @@
-// Tests that the cached member list is either read intact or rejected.
-import { describe, expect, test } from "vitest";
-import { type ClusterMemberList, encodeMemberList } from "./member-list.ts";
-import { decodeCacheFile, encodeCacheFile } from "./member-list-cache.ts";
+// Tests which address a node dials if the member list and other nodes disagree.
+import { expect, test } from "vitest";
+import { MemberListCache } from "./member-list-cache.ts";
 
-const address = {
-  host: "kvorum-1",
-  peerPort: 17_000,
-  clientPort: 7000,
-  clusterPort: 0,
-  httpPort: 0,
-};
-const list: ClusterMemberList = {
-  version: 7,
-  lastId: 3,
-  members: [{ id: 1, token: "t", ...address }],
-};
+const at = (peerPort: number) => ({ id: 1, token: "", host: "a", port: 1, peerPort });
 
-describe("the member list cache file", () => {
-  test("round-trips", () => {
-    expect(decodeCacheFile(encodeCacheFile(list))).toEqual(list);
-  });
+test("a late report of a peer's former address does not replace the current one", () => {
+  const cache = new MemberListCache(null, "", () => {});
+  cache.update({ version: 1, lastId: 1, members: [at(10)] }, false);
+  cache.update({ version: 2, lastId: 1, members: [at(20)] }, false);
+  expect(cache.overrideAddress(at(10), true)).toBe(false);
+  expect(cache.peers().get(1)).toEqual({ host: "a", port: 20 });
+  expect(cache.overrideAddress(at(30), true)).toBe(true);
+  // The peer itself may announce that it has moved back.
+  expect(cache.overrideAddress(at(10))).toBe(true);
+  expect(cache.peers().get(1)).toEqual({ host: "a", port: 10 });
+});
 
-  test("is rejected if any bit is flipped", () => {
-    const whole = encodeCacheFile(list);
-    for (let bit = 0; bit < (whole.length - 1) * 8; bit++) {
-      const bytes = Uint8Array.from(whole);
-      bytes[bit >> 3]! ^= 1 << (bit & 7);
-      expect(() => decodeCacheFile(bytes), `bit ${bit}`).toThrow("is corrupt");
-    }
-  });
-
-  test("is accepted from the first release, without a checksum, if it is well formed", () => {
-    const text = encodeMemberList(list);
-    expect(decodeCacheFile(Buffer.from(`${text}\n`))).toEqual(list);
-    expect(() => decodeCacheFile(Buffer.from(text.replace('"host"', '"hosu"')))).toThrow(
-      "is corrupt",
-    );
-    expect(() => decodeCacheFile(Buffer.from(text.replace('"members"', '"nembers"')))).toThrow(
-      "is corrupt",
-    );
-  });
+test("an outdated report does not replace the address that the peer has announced", () => {
+  const cache = new MemberListCache(null, "", () => {});
+  cache.update({ version: 1, lastId: 1, members: [at(10)] }, false);
+  expect(cache.overrideAddress(at(20))).toBe(true);
+  expect(cache.overrideAddress(at(10), true)).toBe(false);
+  expect(cache.peers().get(1)).toEqual({ host: "a", port: 20 });
 });

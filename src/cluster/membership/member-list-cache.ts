@@ -33,6 +33,8 @@ export class MemberListCache {
    * dropped when a newer list changes that peer's address.
    */
   readonly #overrides = new Map<number, Member>();
+  /** The address that each peer had in the member list before its latest move. */
+  readonly #former = new Map<number, Member>();
   #saving: Promise<void> = Promise.resolve();
 
   /** @param onFailure Called if the cache file cannot be decoded or written. */
@@ -62,18 +64,26 @@ export class MemberListCache {
     if (list.version <= this.#list.version) return false;
     for (const member of list.members) {
       const before = memberOf(this.#list, member.id);
-      if (before === undefined || !samePeerAddress(before, member))
-        this.#overrides.delete(member.id);
+      if (before !== undefined && samePeerAddress(before, member)) continue;
+      this.#overrides.delete(member.id);
+      if (before !== undefined) this.#former.set(member.id, before);
     }
     this.#list = list;
     if (shouldSave) this.#save(list);
     return true;
   }
 
-  /** Records the address that a node has announced, and returns whether it has changed. */
-  overrideAddress(member: Member): boolean {
-    const known = this.#overrides.get(member.id) ?? memberOf(this.#list, member.id);
-    if (known !== undefined && samePeerAddress(known, member)) return false;
+  /**
+   * Records a node's address, and returns whether it has changed.
+   *
+   * @param isSecondHand Whether another node has reported it. That node may not know of a move, so
+   *   its report counts only if the list has not had this address.
+   */
+  overrideAddress(member: Member, isSecondHand = false): boolean {
+    const { id } = member;
+    const listed = isSecondHand ? [memberOf(this.#list, id), this.#former.get(id)] : [];
+    if ([this.find(id), ...listed].some((known) => known && samePeerAddress(known, member)))
+      return false;
     this.#overrides.set(member.id, member);
     return true;
   }

@@ -8,7 +8,6 @@ import type { CallReply } from "../../transport/peer-handler.ts";
 import type { JoinRequest } from "../../transport/peer-message.ts";
 import type { ConfStep } from "../../raft/types.ts";
 import { hasResponded, keepsLiveQuorum } from "./live-quorum.ts";
-import { isLagExcessive } from "./member-lags.ts";
 import { fromWire } from "./join.ts";
 import { joinReply, acceptedReply } from "./membership-replies.ts";
 import {
@@ -402,14 +401,13 @@ export class MembershipLeader {
     const progress = ids.flatMap((id) => replica.progressOf(id) ?? []);
     const inactive = progress.filter(({ active }) => !active).map(({ id }) => id);
     const silent = inactive.filter((id) => this.#silentMs(id) > members.options.downAfterMs);
-    const lags = shards.system.lags.list();
     return {
       leader: replica.nodeId,
       conf,
       lastIndex,
       progress,
       down: new Set(silent),
-      lagging: new Set(lags.filter(isLagExcessive).map(({ nodeId }) => nodeId)),
+      lagging: shards.system.lags.lagging(),
       replaced: new Set(inactive.filter((id) => this.#isReplaced(id))),
       sick: new Set(ids.filter((id) => sickness.isUnfit(id))),
       indexing: new Set(ids.filter((id) => this.#deps.heartbeats.lacksIndexes(id))),

@@ -3,10 +3,9 @@
 import { SYSTEM_SHARD } from "../../storage/ownership.ts";
 import { SLOT_COUNT } from "../../base/slot.ts";
 import { JoinOutcome } from "../../transport/generated/messages.ts";
-import type { Member as WireMember } from "../../transport/generated/messages.ts";
 import type { CallOrigin } from "../../transport/peer-handler.ts";
 import type { JoinReply, JoinRequest, StatusReply } from "../../transport/peer-message.ts";
-import { toWire } from "./join.ts";
+import { toWire, wireMember } from "./join.ts";
 import type { ClusterMemberList, Member } from "./member-list.ts";
 
 import type { Replica } from "../../replica/replica.ts";
@@ -99,16 +98,4 @@ export function joinRequestError(origin: CallOrigin, request: JoinRequest): stri
     return "the node ID in the join request does not match the connection";
   if (nodeId === 0 && token === "") return "the join request contains no join token";
   return null;
-}
-
-/** Converts an entry of the member list to its wire format. */
-export function wireMember(member: Member): WireMember {
-  return {
-    nodeId: member.id,
-    incarnation: 0,
-    address: toWire(member),
-    zone: member.zone ?? "",
-    hostLabel: member.hostLabel ?? "",
-    isReplica: member.isReplica ?? false,
-  };
 }

@@ -295,15 +295,8 @@ export function transferTargetOf(view: MembershipView): number {
 }
 
 function mostCurrentVoter({ conf, progress }: MembershipView): number {
-  let target = 0;
-  let match = -1;
-  for (const candidate of progress) {
-    if (!candidate.active || !conf.voters.includes(candidate.id)) continue;
-    if (candidate.match <= match) continue;
-    target = candidate.id;
-    match = candidate.match;
-  }
-  return target;
+  const voters = progress.filter(({ id, active }) => active && conf.voters.includes(id));
+  return voters.toSorted((left, right) => right.match - left.match)[0]?.id ?? 0;
 }
 
 /**
@@ -311,18 +304,13 @@ function mostCurrentVoter({ conf, progress }: MembershipView): number {
  * then one that is being drained, then a sick one, then the one that is furthest behind.
  */
 function weakestVoter(view: MembershipView, remaining: readonly number[]): number {
-  let weakest = 0;
-  let weakestMatch = Number.POSITIVE_INFINITY;
-  for (const progress of view.progress) {
-    if (!remaining.includes(progress.id)) continue;
-    const health = view.sick?.has(progress.id) === true ? 0 : progress.match;
-    const worth = view.draining?.has(progress.id) === true ? -1 : health;
-    const match = progress.active ? worth : -2;
-    if (match >= weakestMatch) continue;
-    weakest = progress.id;
-    weakestMatch = match;
-  }
-  return weakest;
+  const worthOf = ({ id, active, match }: ProgressView): number => {
+    if (!active) return -2;
+    if (view.draining?.has(id) === true) return -1;
+    return view.sick?.has(id) === true ? 0 : match;
+  };
+  const voters = view.progress.filter(({ id }) => remaining.includes(id));
+  return voters.toSorted((left, right) => worthOf(left) - worthOf(right))[0]?.id ?? 0;
 }
 
 function rejected(reason: string): RemovalPlan {

@@ -7,8 +7,8 @@ import type { CallOrigin, CallReply, CallRequest } from "../../transport/peer-ha
 import type { JoinReply, JoinRequest } from "../../transport/peer-message.ts";
 import type { PeerTransport } from "../../transport/peer-transport.ts";
 import { bootstrapReply } from "./bootstrap.ts";
-import { requestJoin, JoinBackoff, joinRequest, toWire } from "./join.ts";
-import { joinRequestError, joinReply, statusReply, wireMember } from "./membership-replies.ts";
+import { requestJoin, JoinBackoff, joinRequest, toWire, wireMember } from "./join.ts";
+import { joinRequestError, joinReply, statusReply } from "./membership-replies.ts";
 import type { MembershipLeader } from "./membership-leader.ts";
 import { type ClusterMemberList, type Member, memberOf, sameAddress } from "./member-list.ts";
 import type { MembershipHooks } from "../node-hooks.ts";
@@ -112,7 +112,7 @@ export class Membership implements MembershipHooks {
    * peer.
    */
   acceptsFrom(id: number): boolean {
-    return this.joinRejection() === null || this.#deps.members.find(id) !== undefined;
+    return this.#deps.members.find(id) !== undefined || this.joinRejection() === null;
   }
 
   /**
@@ -230,7 +230,8 @@ export class Membership implements MembershipHooks {
     );
     const addresses = [...peers.values(), ...seeds];
     await requestJoin(transport, request, addresses, (reply) => {
-      members.recordAddresses(reply.members);
+      // Only the leader's acceptance lists other members than the sender.
+      members.recordAddresses(reply.members, reply.outcome === JoinOutcome.joined);
       const isAboutSelf =
         reply.clusterId === identity.clusterId && reply.nodeId === members.self.id;
       if (isAboutSelf && reply.outcome === JoinOutcome.joinRefused) members.removal.confirm();

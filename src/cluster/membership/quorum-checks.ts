@@ -155,15 +155,9 @@ export class QuorumChecks {
       liveness.isMember(each),
     );
     const isMoving = holders.some((holder) => !wanted.includes(holder));
-    if (
-      !isMoving ||
-      !liveness.isResponsive(id) ||
-      this.#deps.members.failureDomainOf(id).isReplica === true
-    )
+    if (!isMoving || !liveness.isResponsive(id) || this.#deps.members.isReadReplica(id))
       return null;
-    const futureVoters = wanted.filter(
-      (each) => this.#deps.members.failureDomainOf(each).isReplica !== true,
-    );
+    const futureVoters = wanted.filter((each) => !this.#deps.members.isReadReplica(each));
     const isNeeded = futureVoters.includes(id)
       ? quorumGapIn(futureVoters, rest) !== null
       : voters.length === 1 && holders.includes(id);
@@ -215,9 +209,7 @@ export class QuorumChecks {
     const liveness = this.liveness();
     const staying = members
       .ids()
-      .filter(
-        (each) => !drained.includes(each) && members.failureDomainOf(each).isReplica !== true,
-      );
+      .filter((each) => !drained.includes(each) && !members.isReadReplica(each));
     if (staying.length === 0) return "no node that can vote would remain: add a node first";
     // Draining an unresponsive node loses no live replica.
     if (!liveness.isResponsive(id)) return null;

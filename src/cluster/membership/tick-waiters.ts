@@ -4,7 +4,7 @@ import type { NodeEnvironment } from "../node-environment.ts";
 
 export class TickWaiters {
   readonly #environment: NodeEnvironment;
-  #waiters: (() => void)[] = [];
+  readonly #waiters: (() => void)[] = [];
 
   constructor(environment: NodeEnvironment) {
     this.#environment = environment;
@@ -23,9 +23,7 @@ export class TickWaiters {
 
   /** Wakes all waiters, so that they check their conditions again. */
   wake(): void {
-    const waiters = this.#waiters;
-    this.#waiters = [];
-    for (const resolve of waiters) resolve();
+    for (const resolve of this.#waiters.splice(0)) resolve();
   }
 
   get awaitsTick(): boolean {

@@ -120,8 +120,7 @@ export class KeyRelay {
   #eventsOf(shard: number, eventSink: KeyEvents): ShardEvents | undefined {
     const { shards } = this.#deps;
     if (shard === SYSTEM_SHARD || !shards.isSharded) return undefined;
-    const known = this.#events.get(shard) ?? new ShardEvents(shard, eventSink);
-    this.#events.set(shard, known);
+    const known = this.#events.getOrInsertComputed(shard, () => new ShardEvents(shard, eventSink));
     if (this.#knownShards.has(shard)) return known;
     this.#knownShards.add(shard);
     const source = (shards.planned.get(shard) ?? shards.get(shard)?.origin)?.splitFrom;

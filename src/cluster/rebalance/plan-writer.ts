@@ -105,17 +105,9 @@ export class PlanWriter {
     { lastId }: ShardPlan,
     budget: PlacementBudget = this.#deps.guard.budgetFor(plan),
   ): ShardPlan {
-    const { shards, joining } = this.#deps;
-    const members = [...shards.system.replica.members()];
+    const { members, joining } = this.#deps;
     const evensOut = plan.lastId > lastId || !joining.defersMoves;
-    return placeReplicas(
-      plan,
-      members,
-      lastId,
-      this.#deps.members.failureDomainOf,
-      evensOut,
-      budget,
-    );
+    return placeReplicas(plan, members.ids(), lastId, members.failureDomainOf, evensOut, budget);
   }
 
   /** Resolves when this node has applied the system shard's entry at `index`. */

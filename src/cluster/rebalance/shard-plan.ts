@@ -423,3 +423,10 @@ export function rangesOf(owners: Uint32Array, id: number): SlotRange[] {
 function shareOf(index: number, count: number): number {
   return Math.floor(SLOT_COUNT / count) + (index < SLOT_COUNT % count ? 1 : 0);
 }
+
+/** Expands ranges to a list of their slots. */
+export function slotsIn(ranges: readonly SlotRange[]): number[] {
+  const slots: number[] = [];
+  for (const [first, last] of ranges) for (let slot = first; slot <= last; slot++) slots.push(slot);
+  return slots;
+}

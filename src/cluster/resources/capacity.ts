@@ -23,6 +23,13 @@ export interface HostResources {
   readonly nodes: number;
 }
 
+interface CapacityDeps {
+  readonly environment: NodeEnvironment;
+  readonly shards: LocalShards;
+  readonly cache: ValueCache | null;
+  readonly diskSpace: DiskSpace;
+}
+
 export class Capacity {
   /** Null until the host's resources are set. The node reports no capacity until then. */
   host: HostResources | null = null;
@@ -35,33 +42,23 @@ export class Capacity {
    * data, and a `leftMs` of 0 means that it is unknown or the data is not growing.
    */
   estimate: NodeCapacity | undefined = undefined;
-  readonly #environment: NodeEnvironment;
-  readonly #shards: LocalShards;
-  readonly #cache: ValueCache | null;
-  readonly #diskSpace: DiskSpace;
+  readonly #deps: CapacityDeps;
   readonly #trend = new FreeSpaceTrend();
   #checkedMs = Number.NEGATIVE_INFINITY;
 
-  constructor(
-    environment: NodeEnvironment,
-    shards: LocalShards,
-    cache: ValueCache | null,
-    diskSpace: DiskSpace,
-  ) {
-    this.#environment = environment;
-    this.#shards = shards;
-    this.#cache = cache;
-    this.#diskSpace = diskSpace;
+  constructor(deps: CapacityDeps) {
+    this.#deps = deps;
   }
 
   /** Called on every tick of the node. */
   tick(): void {
     if (this.host === null) return;
-    const nowMs = this.#environment.clock.monotonicMs();
+    const nowMs = this.#deps.environment.clock.monotonicMs();
     if (nowMs - this.#checkedMs < CHECK_INTERVAL_MS) return;
     this.#checkedMs = nowMs;
     let heldBytes = 0;
-    for (const { memory } of this.#shards.values()) heldBytes += Math.round(memory.storedBytes);
+    for (const { memory } of this.#deps.shards.values())
+      heldBytes += Math.round(memory.storedBytes);
     const bytes = Math.max(1, Math.floor(this.#bytesOf(this.host, heldBytes)));
     if (bytes === Infinity) return;
     this.#trend.add(nowMs, -heldBytes);
@@ -75,11 +72,11 @@ export class Capacity {
    * yet.
    */
   #bytesOf({ memoryBytes, nodes }: HostResources, heldBytes: number): number {
-    const { maxMemoryBytes, maxDiskBytes } = this.#shards.system.memory.settings;
-    const isInMemory = this.#cache === null;
+    const { maxMemoryBytes, maxDiskBytes } = this.#deps.shards.system.memory.settings;
+    const isInMemory = this.#deps.cache === null;
     const limitBytes = (isInMemory ? maxMemoryBytes : maxDiskBytes) || Infinity;
     if (this.configuredBytes > 0) return Math.min(limitBytes, this.configuredBytes / nodes);
-    const diskBytes = heldBytes + (this.#diskSpace.spareBytes * DISK_FRACTION) / nodes;
+    const diskBytes = heldBytes + (this.#deps.diskSpace.spareBytes * DISK_FRACTION) / nodes;
     const isUnlimited = isInMemory && limitBytes === Infinity;
     return Math.min(diskBytes, isUnlimited ? (memoryBytes * MEMORY_FRACTION) / nodes : limitBytes);
   }

@@ -73,11 +73,7 @@ function usesPages(
 }
 
 function contextOf(state: ShardState, database: number): ApplyContext {
-  let context = contexts.get(state);
-  if (context === undefined) {
-    context = new ApplyContext(state.keyspace);
-    contexts.set(state, context);
-  }
+  const context = contexts.getOrInsertComputed(state, () => new ApplyContext(state.keyspace));
   // A random read must choose the same elements in each dry run as in its real run.
   context.copyGenerator(state.reading);
   context.beginRead(database, state.timeMs, state.context.workMax);

@@ -13,7 +13,6 @@ export const MAY_BE_RENEWED = 0x200;
 export const HANDLES_UNDECLARED = 0x400;
 const NO_BYTES = new Uint8Array(0);
 const OUTCOMES = {
-  done: ForwardOutcome.done,
   refused: ForwardOutcome.forwardRefused,
   notLeader: ForwardOutcome.notLeader,
   moved: ForwardOutcome.moved,
@@ -84,7 +83,7 @@ export class ForwardSender {
     const reply: ForwardReply = {
       kind: "forwardReply",
       request,
-      outcome: OUTCOMES[response.kind],
+      outcome: response.kind === "done" ? ForwardOutcome.done : OUTCOMES[response.kind],
       leader,
       hlcMs,
       reply: bytesOf(response),

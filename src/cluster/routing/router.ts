@@ -70,6 +70,8 @@ export class Router {
   readonly pipelines: QueueDispatcher["pipelines"];
   readonly search: SearchGateway;
   readonly readContext: ReadRouter["leaseContext"];
+  readonly staleContext: ReadRouter["staleContext"];
+  readonly isLong: ReadRouter["isLong"];
   readonly writeRejection: WriteRejections["of"];
   /** Whether commands need routing, because no single local shard owns all slots. */
   isSharded = true;
@@ -112,6 +114,8 @@ export class Router {
       this.submit(read.command, isLogged, read.database, read.args, read.target, read.sequence);
     });
     this.readContext = this.#reads.leaseContext.bind(this.#reads);
+    this.staleContext = this.#reads.staleContext.bind(this.#reads);
+    this.isLong = this.#reads.isLong.bind(this.#reads);
     this.#frame = new SharedLogFrame({
       replicas: shards,
       logSpaceBytes: () => deps.logSpace.ownBytes,
@@ -137,15 +141,6 @@ export class Router {
 
   localReadTime(): ReadTime {
     return (this.map.only ?? this.#system).replica.localReadTime();
-  }
-
-  staleContext(
-    ageMsMax: number,
-    database: number,
-    command: DataCommand,
-    args: Args,
-  ): CommandContext | null {
-    return this.#reads.staleContext(ageMsMax, database, command, args);
   }
 
   get hasColdValues(): boolean {
@@ -241,10 +236,6 @@ export class Router {
   shardsOf(command: DataCommand, args: Args): readonly number[] {
     const { only } = this.map;
     return only === null ? this.#routes.shardsOf(command, args, this.#system) : [only.id];
-  }
-
-  isLong(command: DataCommand, database: number, args: Args): boolean {
-    return this.#reads.isLong(command, database, args);
   }
 
   submitLong(

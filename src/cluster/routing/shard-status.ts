@@ -33,23 +33,10 @@ const STATS_PER_SECOND = 256;
  * A status update as its receiver stores it. `targetShards` lists the shards for which slots are
  * locked, and `largeSlots` the slots too large to migrate.
  */
-export interface ReceivedShardStatus {
+export interface ReceivedShardStatus extends Omit<ShardUpdate, "kind" | "shard"> {
   readonly leader: number;
-  readonly term: number;
-  readonly index: number;
-  readonly epoch: number;
-  readonly slots: MigratedSlots;
-  readonly voters: readonly number[];
-  readonly learners: readonly number[];
-  readonly targetShards: readonly number[];
-  readonly isEmpty: boolean;
-  readonly keys: number;
-  readonly bytes: number;
   /** Three numbers per nonempty database: its number, its keys, and its keys with an expiration. */
   readonly databases: readonly number[];
-  readonly largeSlots: readonly number[];
-  readonly addressedPermille: number;
-  readonly isSplitting: boolean;
   /** The monotonic time at which the status update was received or last confirmed. */
   readonly atMs: number;
 }
@@ -187,8 +174,7 @@ export class ShardStatusSender {
    */
   #removedVotersStillNeeded({ id, replica }: LocalShard): readonly number[] {
     const { conf } = replica;
-    const voted = this.#recentVoters.get(id) ?? new Set();
-    this.#recentVoters.set(id, voted);
+    const voted = this.#recentVoters.getOrInsert(id, new Set());
     if (replica.log.confSettled()) voted.clear();
     for (const voter of conf.voters) voted.add(voter);
     if (voted.size === conf.voters.length) return [];

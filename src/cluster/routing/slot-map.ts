@@ -102,31 +102,17 @@ export class SlotMap {
     this.#owners.fill(SYSTEM_SHARD);
     this.#versions.fill(0);
     for (const { replica } of this.#shards.values()) {
-      this.#mergeRanges(replica.keyspace.ownership.migratedSlots);
+      mergeRanges(replica.keyspace.ownership.migratedSlots, this.#owners, this.#versions);
     }
     for (const { status } of this.#remoteShards.values())
-      if (status !== null) this.#mergeRanges(status.slots);
+      if (status !== null) mergeRanges(status.slots, this.#owners, this.#versions);
     this.#onChanged();
   }
 
   /** Merges newer information from one shard, without reading the other shards again. */
   merge(moved: MigratedSlots): void {
-    this.#mergeRanges(moved);
+    mergeRanges(moved, this.#owners, this.#versions);
     this.#onChanged();
-  }
-
-  #mergeRanges(moved: MigratedSlots): void {
-    const [owners, known] = [this.#owners, this.#versions];
-    for (let at = 0; at < moved.length; at += 4) {
-      const end = moved[at]! + moved[at + 1]!;
-      const shard = moved[at + 2]!;
-      const version = moved[at + 3]!;
-      for (let slot = moved[at]!; slot < end; slot++) {
-        if (version <= known[slot]!) continue;
-        known[slot] = version;
-        owners[slot] = shard;
-      }
-    }
   }
 
   #onChanged(): void {
@@ -247,4 +233,18 @@ export function slotOwnersOf(
       return map.version;
     },
   };
+}
+
+/** Takes over the owner of each slot whose version in `moved` is newer than the known one. */
+export function mergeRanges(moved: MigratedSlots, owners: Uint32Array, known: Uint32Array): void {
+  for (let at = 0; at < moved.length; at += 4) {
+    const end = moved[at]! + moved[at + 1]!;
+    const shard = moved[at + 2]!;
+    const version = moved[at + 3]!;
+    for (let slot = moved[at]!; slot < end; slot++) {
+      if (version <= known[slot]!) continue;
+      known[slot] = version;
+      owners[slot] = shard;
+    }
+  }
 }

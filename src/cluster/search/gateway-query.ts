@@ -4,19 +4,13 @@ import { limits } from "../../base/limits/limits.ts";
 import { SearchError, type Steps } from "../../search/documents.ts";
 import { QueryMemory } from "../../search/query-memory.ts";
 import type { NodeSearch } from "./node-search.ts";
+import { timeoutError } from "./search-format.ts";
 
 /** How a client wants its query to run. */
 export interface QueryOptions {
   /** Whether a quorum must confirm each leader, whatever its lease. */
   readonly needsQuorum: boolean;
   isGone(): boolean;
-}
-
-/** Returns the error at the deadline. Repeating a query that has mostly run would not help. */
-export function timeoutError(ranMs: number, awaited: string): string {
-  return ranMs > limits.searchMsMax / 2
-    ? `ERR the query took longer than the limit of ${limits.searchMsMax} ms`
-    : `TRYAGAIN the query timed out after waiting for ${awaited}`;
 }
 
 export class GatewayQuery {

@@ -11,10 +11,11 @@ import type { IndexDefinition } from "../../search/definition.ts";
 import type { ApplyWaiters } from "../apply-waiters.ts";
 import type { LocalShard, LocalShards } from "../local-shards.ts";
 import type { NodeEnvironment } from "../node-environment.ts";
+import { loadSearch, searchEngine } from "./loaded-engine.ts";
 import type { NodeSearch } from "./node-search.ts";
 import { packShardReply, readShardRequest, RETRY } from "./search-format.ts";
 import type { ShardReply, ShardRequest } from "./search-format.ts";
-import { ShardSearch } from "./shard-search.ts";
+import type { ShardSearch } from "./shard-search.ts";
 
 /** There are this many times as many places for short queries as for long ones. */
 const SHORT_FACTOR = 4;
@@ -75,18 +76,24 @@ export class LeaderSearches {
 
   /** Runs a request in a local shard. The reply is `retry` if this node does not lead it. */
   async serve(id: number, request: ShardRequest, isGone: () => boolean): Promise<ShardReply> {
-    // The caller may be in the middle of applying an entry or of closing a batch.
-    await Promise.resolve();
+    // This always pauses, because the caller may be applying an entry or closing a batch.
+    await loadSearch();
     const shard = this.deps.shards.get(id);
     if (shard === undefined) return RETRY;
     if (this.#openCount >= limits.searchesOpenMax) return TOO_MANY;
     this.#openCount++;
     return new Promise((resolve) => {
-      const search: ShardSearch = new ShardSearch(this, shard, request, isGone, (reply) => {
-        this.#openCount--;
-        this.leave(search);
-        resolve(reply);
-      });
+      const search: ShardSearch = new (searchEngine().ShardSearch)(
+        this,
+        shard,
+        request,
+        isGone,
+        (reply) => {
+          this.#openCount--;
+          this.leave(search);
+          resolve(reply);
+        },
+      );
       this.deps.search.slices.run("new", search.turn);
     });
   }

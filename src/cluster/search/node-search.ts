@@ -128,9 +128,7 @@ export class NodeSearch {
 
   /** Equal definitions have the same ID, and so share an index. */
   idOf(definition: IndexDefinition): string {
-    let id = this.#ids.get(definition);
-    if (id === undefined) this.#ids.set(definition, (id = JSON.stringify(definition)));
-    return id;
+    return this.#ids.getOrInsertComputed(definition, JSON.stringify);
   }
 
   #keep(id: string, isDropped: boolean): void {

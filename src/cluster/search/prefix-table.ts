@@ -19,8 +19,7 @@ export class PrefixTable<Item extends { readonly definition: IndexDefinition }> 
       for (const prefix of item.definition.prefixes) {
         let hash = 0;
         for (let at = 0; at < prefix.length; at++) hash = extended(hash, prefix.charCodeAt(at));
-        const entries = this.#byHash.get(hash) ?? [];
-        this.#byHash.set(hash, entries);
+        const entries = this.#byHash.getOrInsert(hash, []);
         const entry = entries.find((each) => each.prefix === prefix);
         if (entry === undefined) entries.push({ prefix, items: [item] });
         else entry.items.push(item);

@@ -1,5 +1,6 @@
 // The byte layout of a search request to a shard's leader, and of its reply. Numbers are
 // little-endian. See docs/internals/search.md.
+import { limits } from "../../base/limits/limits.ts";
 import { ByteReader, pack } from "../../base/byte-cursor.ts";
 import { bufferOf } from "../../base/bytes.ts";
 import { SLOT_COUNT } from "../../base/slot.ts";
@@ -131,4 +132,11 @@ export function coversEachSlotOnce(shards: readonly SlotRanges[]): boolean {
   let slot: number | undefined = 0;
   for (; count > 0 && slot !== undefined; count--) slot = ends.get(slot);
   return slot === SLOT_COUNT;
+}
+
+/** Returns the error at the deadline. Repeating a query that has mostly run would not help. */
+export function timeoutError(ranMs: number, awaited: string): string {
+  return ranMs > limits.searchMsMax / 2
+    ? `ERR the query took longer than the limit of ${limits.searchMsMax} ms`
+    : `TRYAGAIN the query timed out after waiting for ${awaited}`;
 }

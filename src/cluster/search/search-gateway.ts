@@ -14,7 +14,7 @@ import { type SlotMap, slotOwnersOf } from "../routing/slot-map.ts";
 import type { AtomicReads, ShardAnswers } from "../transactions/atomic-reads.ts";
 import { bulkOf, type LogPort } from "../transactions/log-port.ts";
 import type { MigrationPauses } from "../transactions/migration-pauses.ts";
-import { GatewayQuery, type QueryOptions, timeoutError } from "./gateway-query.ts";
+import { GatewayQuery, type QueryOptions } from "./gateway-query.ts";
 import type { LeaderSearches } from "./leader-searches.ts";
 import { coversEachSlotOnce, readShardReply, RETRY, searchArguments } from "./search-format.ts";
 import {
@@ -22,6 +22,7 @@ import {
   readProgress,
   type ShardReply,
   type ShardRequest,
+  timeoutError,
 } from "./search-format.ts";
 
 /** The pause before a request is repeated. It doubles each time, up to the maximum. */
@@ -115,8 +116,7 @@ export class SearchGateway {
     wantsProgress: boolean,
   ): Promise<Answered[]> {
     const { slotMap, pauses } = this.#deps;
-    const json = jsonOfDefinition.get(definition) ?? JSON.stringify(definition);
-    jsonOfDefinition.set(definition, json);
+    const json = jsonOfDefinition.getOrInsertComputed(definition, JSON.stringify);
     let hasEnded = false;
     const { options } = query;
     const round: Round = {

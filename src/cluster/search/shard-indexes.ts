@@ -7,13 +7,14 @@ import { type Failure, notExecuted } from "../../replica/outcome.ts";
 import type { Replica } from "../../replica/replica.ts";
 import type { IndexDefinition } from "../../search/definition.ts";
 import { INTERNAL_ERROR } from "../../search/faults.ts";
-import { SearchIndex } from "../../search/index/search-index.ts";
+import type { SearchIndex } from "../../search/index/search-index.ts";
 import { CORRUPT_VALUE_ERROR } from "../../storage/disk/value-log.ts";
 import type { ChangeObserver, Ref } from "../../storage/keyspace.ts";
 import type { IndexMemory } from "../resources/memory-limit.ts";
-import { ALL_SLOTS, Indexer } from "./indexer.ts";
-import { KeyReader } from "./key-reader.ts";
-import { KeyScan } from "./key-scan.ts";
+import type { Indexer } from "./indexer.ts";
+import type { KeyReader } from "./key-reader.ts";
+import type { KeyScan } from "./key-scan.ts";
+import { searchEngine } from "./loaded-engine.ts";
 import type { NodeSearch } from "./node-search.ts";
 import { PrefixTable } from "./prefix-table.ts";
 
@@ -210,7 +211,7 @@ export class ShardIndexes implements ChangeObserver {
   slotsChanged(slots: readonly number[]): void {
     if (slots.length === 0) return;
     this.#busy = new Set(this.#byId.values());
-    const scan = new KeyScan(this.#reader!);
+    const scan = new (searchEngine().KeyScan)(this.#reader!);
     for (const indexer of this.#busy) indexer.slotsChanged(slots, scan);
     this.#search.schedule(this);
   }
@@ -262,7 +263,11 @@ export class ShardIndexes implements ChangeObserver {
         if (this.#byId.has(id) || this.#abandoned.has(id)) continue;
         this.#byId.set(
           id,
-          new Indexer(reader, new SearchIndex(definition), this.#buildScan(reader)),
+          new (searchEngine().Indexer)(
+            reader,
+            new (searchEngine().SearchIndex)(definition),
+            this.#buildScan(reader),
+          ),
         );
       }
     }
@@ -283,8 +288,8 @@ export class ShardIndexes implements ChangeObserver {
     // During a replay, the keys are yet to arrive.
     if (reader.database.keys === 0 && !this.#isReplaying) return null;
     if (this.#build?.hasBegun === false) return this.#build;
-    this.#build = new KeyScan(reader);
-    this.#build.add(ALL_SLOTS);
+    this.#build = new (searchEngine().KeyScan)(reader);
+    this.#build.add(searchEngine().ALL_SLOTS);
     return this.#build;
   }
 
@@ -323,7 +328,7 @@ export class ShardIndexes implements ChangeObserver {
   }
 
   #attach(): KeyReader {
-    this.#reader = new KeyReader(this.#replica.keyspace);
+    this.#reader = new (searchEngine().KeyReader)(this.#replica.keyspace);
     this.#reader.keyspace.writing.observer = this;
     return this.#reader;
   }

@@ -16,10 +16,9 @@ import { answerShardRequest } from "../../search/shard-requests.ts";
 import { CORRUPT_VALUE_ERROR, isValueCorruption } from "../../storage/disk/value-log.ts";
 import type { ShardKeyspace } from "../../storage/shard-keyspace.ts";
 import { isTxnLock } from "../../storage/ownership.ts";
-import { timeoutError } from "./gateway-query.ts";
 import type { LeaderSearches } from "./leader-searches.ts";
 import { DocumentsLost, PinnedDocuments, TOO_LARGE } from "./pinned-documents.ts";
-import { packProgress, rangesOf, RETRY } from "./search-format.ts";
+import { packProgress, rangesOf, RETRY, timeoutError } from "./search-format.ts";
 import type { ShardReply, ShardRequest, SlotRanges } from "./search-format.ts";
 import type { LocalShard } from "../local-shards.ts";
 
@@ -189,8 +188,7 @@ export class ShardSearch {
       return RETRY;
     if (locks.length > 0) yield* this.#awaitRelease(locks);
     const { index, nowMs } = yield* this.#awaitIndex();
-    const slots = knownRanges.get(keyspace.ownership.slots) ?? rangesOf(keyspace.ownership.slots);
-    knownRanges.set(keyspace.ownership.slots, slots);
+    const slots = knownRanges.getOrInsertComputed(keyspace.ownership.slots, rangesOf);
     this.#documents = new PinnedDocuments(shard, definition, nowMs, this.#memory, (read) =>
       this.#awaitDisk(read),
     );

@@ -4,7 +4,6 @@
 import { viewOf } from "../../base/bytes.ts";
 import { missObserver } from "../../replica/cross-shard/evaluator.ts";
 import { argsOfParts } from "../../resp/args-builder.ts";
-import type { DataCommand } from "../../commands/command.ts";
 import { CommandId } from "../../commands/ids.ts";
 import { TxnStatus, NameRanges } from "../../commands/internal/txn-format.ts";
 import {
@@ -22,11 +21,10 @@ import type { Clock } from "../../platform/clock.ts";
 import type { Random } from "../../platform/random.ts";
 import { ApplyContext } from "../../replica/apply/apply-context.ts";
 import type { DoneOutcome, Outcome } from "../../replica/outcome.ts";
-import type { Args } from "../../resp/args.ts";
 import { RespWriter } from "../../resp/writer.ts";
 import type { EmptyShard } from "../../replica/cross-shard/empty-shard.ts";
 import { CommandRead } from "./command-reads.ts";
-import type { SlotOwners } from "./cross-shard-operation.ts";
+import type { CrossShardOperation, SlotOwners } from "./cross-shard-operation.ts";
 import { confirmLeaders } from "./confirm-leaders.ts";
 import { bytesOf, type LogPort, SHARD_REMOVED } from "./log-port.ts";
 import { limits } from "../../base/limits/limits.ts";
@@ -47,15 +45,8 @@ export interface CrossShardReaderHost {
 }
 
 /** A multi-key read as its client sent it. */
-export interface CrossShardRead {
-  readonly command: DataCommand;
-  readonly args: Args;
-  readonly database: number;
-  readonly protocol: number;
+export interface CrossShardRead extends CrossShardOperation {
   readonly purpose: ReadPurposeCode;
-  /** True for a `quorum` read. */
-  readonly needsQuorum?: boolean;
-  readonly budgetCode?: number;
 }
 
 /** The keys of a read that belong to one shard. */

@@ -34,10 +34,8 @@ export class GlobalLockTurns {
    */
   async take(): Promise<((lockedSinceMs: number) => void) | null> {
     const [previous, sinceMs] = [this.#last, this.#clock.monotonicMs()];
-    let pass: (pause?: Promise<void>) => void;
-    this.#last = new Promise<void>((resolve) => {
-      pass = resolve;
-    });
+    const { promise, resolve: pass } = Promise.withResolvers<void>();
+    this.#last = promise;
     this.#waiting++;
     await previous;
     this.#waiting--;

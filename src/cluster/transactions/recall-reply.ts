@@ -11,13 +11,8 @@ import {
   lookUpReplyCommand,
   type ReplyLookup,
 } from "../../commands/internal/reply-lookup.ts";
+import type { SlotOwners } from "./cross-shard-operation.ts";
 import { bulkOf, type LogPort } from "./log-port.ts";
-
-/** The owners of the hash slots according to this node's slot map. */
-interface ReplyOwners {
-  shardOf(slot: number): number;
-  readonly shards: readonly number[];
-}
 
 /**
  * Looks up the stored reply of a write. The result is `known` with the reply, `unknown` if no shard
@@ -29,7 +24,7 @@ interface ReplyOwners {
 export async function recallReply(
   port: LogPort,
   operation: Uint8Array,
-  owners: ReplyOwners,
+  owners: Pick<SlotOwners, "shardOf" | "shards">,
 ): Promise<ReplyLookup> {
   const view = viewOf(operation);
   const origin: OperationOrigin = { session: 0, sequence: 0, acknowledged: 0, protocol: 2 };

@@ -37,11 +37,8 @@ export function withUndeclared(
 /** Groups the keys by shard, in ascending order of shard. The last group is the coordinator's. */
 export function groupByShard({ named, map }: RoutedOperation, allSlots: boolean): ShardKeyGroup[] {
   const groups = new Map<number, ShardKeyGroup>();
-  const groupOf = (shard: number): ShardKeyGroup => {
-    const known = groups.get(shard) ?? { shard, names: { keys: [], system: [] } };
-    groups.set(shard, known);
-    return known;
-  };
+  const groupOf = (shard: number): ShardKeyGroup =>
+    groups.getOrInsertComputed(shard, () => ({ shard, names: { keys: [], system: [] } }));
   for (const key of named.keys) {
     const { names } = groupOf(map.shardOf(slotOfKey(key)));
     names.keys.push(key);

@@ -78,9 +78,8 @@ export class TxnFinalizer {
       outcomes.every(({ shard }) => participants.includes(shard)),
       "a transaction record is deleted only after all its parts are confirmed",
     );
-    const finalized = this.#finalized.get(coordinatorShard) ?? [];
+    const finalized = this.#finalized.getOrInsert(coordinatorShard, []);
     finalized.push(txn);
-    this.#finalized.set(coordinatorShard, finalized);
     const isLarge = outcomes.some(({ changes }) => changes.length > limits.txnRetainedBytesMax);
     if (isLarge || finalized.length >= limits.txnCleanupRecordsMax)
       await this.#cleanUpAt(coordinatorShard);

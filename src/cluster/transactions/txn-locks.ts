@@ -73,12 +73,7 @@ export class TxnLocks implements LockedSlots {
    */
   async acquire(slots: ReadonlySet<number>, waits: boolean): Promise<Obstacle | null> {
     invariant(!waits || this.participants.size === 0, "an extension never waits");
-    const byShard = new Map<number, number[]>();
-    for (const slot of slots) {
-      const shard = this.#map.shardOf(slot);
-      if (!byShard.has(shard)) byShard.set(shard, []);
-      byShard.get(shard)!.push(slot);
-    }
+    const byShard = Map.groupBy(slots, (slot) => this.#map.shardOf(slot));
     if (waits || injectedBugs.extensionWaits) return this.#lockInOrder([...byShard], NO_FLAGS);
     const flags = { ...NO_FLAGS, noWait: true };
     const ends = await Promise.all(

@@ -1,4 +1,5 @@
 // BITOP, which combines strings with a bitwise operation, one block at a time.
+import { copyBytes } from "../../base/bytes.ts";
 import type { Args } from "../../resp/args.ts";
 import type { ReplyWriter } from "../../resp/reply-writer.ts";
 import { NO_EXPIRY, RecordType, type Ref } from "../../storage/keyspace.ts";
@@ -6,8 +7,15 @@ import { findKey, readKey, rejectWrongType, removeKey } from "../arguments.ts";
 import type { CommandContext, DataCommand } from "../command.ts";
 import { defineCommands } from "../define.ts";
 import { SYNTAX_ERROR } from "../errors.ts";
+import {
+  type BitwiseLoop,
+  BLOCK_BYTES,
+  kernel,
+  REPEATED_AT,
+  RESULT_AT,
+  SOURCE_AT,
+} from "../kernel.ts";
 import { ELEMENT_BYTES, rejectExcessiveWork } from "../work.ts";
-import { BLOCK_BYTES, WordBlock } from "./word-block.ts";
 
 export const bitOperationCommands: readonly DataCommand[] = defineCommands("bitmap", [
   {
@@ -35,33 +43,25 @@ export const bitOperationCommands: readonly DataCommand[] = defineCommands("bitm
 const DESTINATION = 2;
 const FIRST_SOURCE = 3;
 
-/**
- * Scratch blocks for the result so far, the next source, and the bits that are set in more than one
- * source.
- */
-const result = new WordBlock();
-const source = new WordBlock();
-const repeated = new WordBlock();
-
-/** How to compute one block of the result. The functions take the block's length in words. */
+/** How to compute one block of the result. */
 interface BitwiseOperation {
   readonly name: string;
   /** Whether the first source is left out of `fold` and used in `finish`. Requires two sources. */
   readonly defersFirstSource?: boolean;
-  /** Combines the `source` block into `result`. */
-  readonly fold: (words: number) => void;
-  readonly finish?: (words: number) => void;
+  /** Combines the source block into the result. */
+  readonly fold: BitwiseLoop;
+  readonly finish?: BitwiseLoop;
 }
 
 const OPERATIONS: readonly BitwiseOperation[] = [
-  { name: "AND", fold: foldAnd },
-  { name: "OR", fold: foldOr },
-  { name: "XOR", fold: foldXor },
-  { name: "NOT", fold: foldXor, finish: invert },
-  { name: "DIFF", defersFirstSource: true, fold: foldOr, finish: keepFirstOnly },
-  { name: "DIFF1", defersFirstSource: true, fold: foldOr, finish: dropFirst },
-  { name: "ANDOR", defersFirstSource: true, fold: foldOr, finish: foldAnd },
-  { name: "ONE", fold: foldOnce, finish: dropRepeated },
+  { name: "AND", fold: "and" },
+  { name: "OR", fold: "or" },
+  { name: "XOR", fold: "xor" },
+  { name: "NOT", fold: "xor", finish: "invert" },
+  { name: "DIFF", defersFirstSource: true, fold: "or", finish: "keepSourceOnly" },
+  { name: "DIFF1", defersFirstSource: true, fold: "or", finish: "dropSource" },
+  { name: "ANDOR", defersFirstSource: true, fold: "or", finish: "and" },
+  { name: "ONE", fold: "xorOnce", finish: "dropRepeated" },
 ];
 
 function bitop(context: CommandContext, args: Args, reply: ReplyWriter): void {
@@ -93,8 +93,8 @@ function bitop(context: CommandContext, args: Args, reply: ReplyWriter): void {
   reply.integer(length);
 }
 
-/** The buffer, start and exclusive end of each source's value, by source index. */
-const buffers: Uint8Array[] = [];
+/** The view, start and exclusive end of each source's value, by source index. */
+const views: DataView[] = [];
 const starts: number[] = [];
 const ends: number[] = [];
 
@@ -107,22 +107,24 @@ function combine(
   const { keyspace } = context;
   const count = args.count - FIRST_SOURCE;
   const created = openSources(context, args, length);
-  const bytes = keyspace.bytesOf(created);
+  const target = keyspace.bytesOf(created);
   const base = keyspace.valueOffsetOf(created);
-  const defersFirst = operation.defersFirstSource === true;
+  const { bytes, view, loops } = kernel();
+  const { fold, finish, defersFirstSource } = operation;
+  const first = defersFirstSource === true ? 1 : 0;
   for (let at = 0; at < length; at += BLOCK_BYTES) {
     const size = Math.min(BLOCK_BYTES, length - at);
-    const words = loadSource(result, defersFirst ? 1 : 0, at, size);
-    repeated.words.fill(0, 0, operation.fold === foldOnce ? words : 0);
-    for (let sourceIndex = defersFirst ? 2 : 1; sourceIndex < count; sourceIndex++) {
-      loadSource(source, sourceIndex, at, size);
-      operation.fold(words);
+    loadSource(RESULT_AT, first, at, size);
+    if (fold === "xorOnce") bytes.fill(0, REPEATED_AT, REPEATED_AT + size);
+    for (let sourceIndex = first + 1; sourceIndex < count; sourceIndex++) {
+      loadSource(SOURCE_AT, sourceIndex, at, size);
+      loops[fold](size);
     }
-    if (defersFirst) loadSource(source, 0, at, size);
-    operation.finish?.(words);
-    bytes.set(result.bytes.subarray(0, size), base + at);
+    if (first === 1) loadSource(SOURCE_AT, 0, at, size);
+    if (finish !== undefined) loops[finish](size);
+    copyBytes(bytes, view, RESULT_AT, target, keyspace.viewOf(created), base + at, size);
   }
-  buffers.length = 0;
+  views.length = 0;
 }
 
 /** Creates the destination's record, and then records where the sources' values are. */
@@ -158,62 +160,15 @@ function openSources(context: CommandContext, args: Args, length: number): Ref {
 }
 
 function recordSource({ keyspace }: CommandContext, sourceIndex: number, ref: Ref): void {
-  buffers[sourceIndex] = ref === 0 ? source.bytes : keyspace.bytesOf(ref);
+  views[sourceIndex] = ref === 0 ? kernel().view : keyspace.viewOf(ref);
   starts[sourceIndex] = ref === 0 ? 0 : keyspace.valueOffsetOf(ref);
   ends[sourceIndex] = ref === 0 ? 0 : starts[sourceIndex] + keyspace.valueLengthOf(ref);
 }
 
-function loadSource(block: WordBlock, sourceIndex: number, at: number, size: number): number {
-  return block.load(buffers[sourceIndex]!, starts[sourceIndex]! + at, ends[sourceIndex]!, size);
-}
-
-function foldAnd(words: number): void {
-  const { words: into } = result;
-  const { words: from } = source;
-  for (let at = 0; at < words; at++) into[at]! &= from[at]!;
-}
-
-function foldOr(words: number): void {
-  const { words: into } = result;
-  const { words: from } = source;
-  for (let at = 0; at < words; at++) into[at]! |= from[at]!;
-}
-
-function foldXor(words: number): void {
-  const { words: into } = result;
-  const { words: from } = source;
-  for (let at = 0; at < words; at++) into[at]! ^= from[at]!;
-}
-
-function foldOnce(words: number): void {
-  const { words: into } = result;
-  const { words: from } = source;
-  const { words: twice } = repeated;
-  for (let at = 0; at < words; at++) {
-    twice[at]! |= into[at]! & from[at]!;
-    into[at]! ^= from[at]!;
-  }
-}
-
-function invert(words: number): void {
-  const { words: into } = result;
-  for (let at = 0; at < words; at++) into[at] = ~into[at]!;
-}
-
-function keepFirstOnly(words: number): void {
-  const { words: into } = result;
-  const { words: first } = source;
-  for (let at = 0; at < words; at++) into[at] = first[at]! & ~into[at]!;
-}
-
-function dropFirst(words: number): void {
-  const { words: into } = result;
-  const { words: first } = source;
-  for (let at = 0; at < words; at++) into[at]! &= ~first[at]!;
-}
-
-function dropRepeated(words: number): void {
-  const { words: into } = result;
-  const { words: twice } = repeated;
-  for (let at = 0; at < words; at++) into[at]! &= ~twice[at]!;
+/** Loads a block of a source into the kernel. Bytes past the source's end are zeros. */
+function loadSource(to: number, sourceIndex: number, at: number, size: number): void {
+  const from = starts[sourceIndex]! + at;
+  const present = Math.max(0, Math.min(size, ends[sourceIndex]! - from));
+  kernel().load(to, views[sourceIndex]!, from, present);
+  if (present < size) kernel().bytes.fill(0, to + present, to + size);
 }

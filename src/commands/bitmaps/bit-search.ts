@@ -5,8 +5,8 @@ import { integerArgument, rangeEnd, rangeStart, readKey, rejectWrongType } from 
 import type { CommandContext, DataCommand } from "../command.ts";
 import { defineCommands } from "../define.ts";
 import { NOT_AN_INTEGER, SYNTAX_ERROR } from "../errors.ts";
+import { BLOCK_BYTES, kernel, RESULT_AT } from "../kernel.ts";
 import { unitArgument } from "./bit-arguments.ts";
-import { BLOCK_BYTES, WordBlock } from "./word-block.ts";
 
 const NOT_A_BIT = "ERR The bit argument must be 1 or 0.";
 
@@ -63,8 +63,8 @@ function bitcount(context: CommandContext, args: Args, reply: ReplyWriter): void
   const first = rangeStart(start, total);
   const last = rangeEnd(end, total);
   const at = keyspace.valueOffsetOf(ref);
-  const bytes = keyspace.bytesOf(ref);
-  reply.integer(first > last ? 0 : countBits(bytes, at, first * unit, last * unit + unit - 1));
+  const view = keyspace.viewOf(ref);
+  reply.integer(first > last ? 0 : countBits(view, at, first * unit, last * unit + unit - 1));
 }
 
 function bitpos(context: CommandContext, args: Args, reply: ReplyWriter): void {
@@ -122,7 +122,7 @@ function findBit(
   let wanted = (bytes[base + at]! ^ flip) & (0xff >>> (from % 8));
   while (wanted === 0 && at < last) {
     at++;
-    while (at + 4 <= last && view.getInt32(base + at, true) === emptyWord) at += 4;
+    at = skipWords(view, base + at, base + last, emptyWord) - base;
     wanted = bytes[base + at]! ^ flip;
   }
   if (wanted === 0) return -1;
@@ -130,57 +130,29 @@ function findBit(
   return position > to ? -1 : position;
 }
 
+/** Skips groups of four words that equal `word`, without passing the byte at `last`. */
+function skipWords(view: DataView, from: number, last: number, word: number): number {
+  let at = from;
+  for (; at + 16 <= last; at += 16) {
+    const first = (view.getInt32(at, true) ^ word) | (view.getInt32(at + 4, true) ^ word);
+    const second = (view.getInt32(at + 8, true) ^ word) | (view.getInt32(at + 12, true) ^ word);
+    if ((first | second) !== 0) break;
+  }
+  return at;
+}
+
 /** Counts the set bits in `[from, to]` of the value that starts at byte `base`. */
-function countBits(bytes: Uint8Array, base: number, from: number, to: number): number {
+function countBits(view: DataView, base: number, from: number, to: number): number {
   const first = base + Math.floor(from / 8);
-  const last = base + Math.floor(to / 8);
-  const before = bytes[first]! & ~(0xff >>> (from % 8));
-  const after = bytes[last]! & (0x7f >>> (to % 8));
-  return countInBytes(bytes, first, last + 1) - countInWord(before) - countInWord(after);
-}
-
-const block = new WordBlock();
-
-function countInBytes(bytes: Uint8Array, from: number, end: number): number {
+  const end = base + Math.floor(to / 8) + 1;
+  const { bytes, loops } = kernel();
   let count = 0;
-  for (let at = from; at < end; at += BLOCK_BYTES) {
-    count += countInWords(block.words, block.load(bytes, at, end, Math.min(BLOCK_BYTES, end - at)));
+  for (let at = first; at < end; at += BLOCK_BYTES) {
+    const size = Math.min(BLOCK_BYTES, end - at);
+    kernel().load(RESULT_AT, view, at, size);
+    if (at === first) bytes[RESULT_AT]! &= 0xff >>> (from & 7);
+    if (at + size === end) bytes[RESULT_AT + size - 1]! &= ~(0x7f >>> (to & 7));
+    count += loops.countBits(size);
   }
   return count;
-}
-
-/**
- * Counts set bits, eight words per step. Pairs of per-nibble counts are added before they are
- * widened to bytes.
- */
-function countInWords(words: Int32Array, length: number): number {
-  let count = 0;
-  let at = 0;
-  for (; at + 8 <= length; at += 8) {
-    const sum =
-      byByte(byNibble(words[at]!) + byNibble(words[at + 1]!)) +
-      byByte(byNibble(words[at + 2]!) + byNibble(words[at + 3]!)) +
-      byByte(byNibble(words[at + 4]!) + byNibble(words[at + 5]!)) +
-      byByte(byNibble(words[at + 6]!) + byNibble(words[at + 7]!));
-    // Each byte is at most 64, so their sum can reach 256. Add them in pairs to avoid an overflow.
-    const pairs = (sum & 0x00ff00ff) + ((sum >>> 8) & 0x00ff00ff);
-    count += (pairs & 0xffff) + (pairs >>> 16);
-  }
-  for (; at < length; at++) count += countInWord(words[at]!);
-  return count;
-}
-
-function countInWord(word: number): number {
-  return Math.imul(byByte(byNibble(word)), 0x01010101) >>> 24;
-}
-
-/** Replaces each nibble of a word with the number of its set bits. */
-function byNibble(word: number): number {
-  const pairs = word - ((word >>> 1) & 0x55555555);
-  return (pairs & 0x33333333) + ((pairs >>> 2) & 0x33333333);
-}
-
-/** Adds adjacent per-nibble counts to form per-byte counts. */
-function byByte(nibbles: number): number {
-  return (nibbles & 0x0f0f0f0f) + ((nibbles >>> 4) & 0x0f0f0f0f);
 }

@@ -113,7 +113,7 @@ function readBits(
   for (let at = base + Math.floor(offset / 8); at <= last; at++) {
     value = value * 256 + (at < end ? bytes[at]! : 0);
   }
-  return Math.floor(value / 2 ** (7 - (lastBit % 8))) % 2 ** width;
+  return ((value / (0x80 >>> (lastBit & 7))) & (-1 >>> (32 - width))) >>> 0;
 }
 
 /** Writes up to 32 bits that end just before bit `endOffset`, from the last byte to the first. */
@@ -127,7 +127,7 @@ function writeBits(
   let rest = value;
   let end = endOffset;
   for (let left = width; left > 0;) {
-    const shift = 7 - ((end - 1) % 8);
+    const shift = -end & 7;
     const count = Math.min(left, 8 - shift);
     const mask = (1 << count) - 1;
     const at = base + Math.floor((end - 1) / 8);

@@ -45,7 +45,13 @@ export function unitArgument(args: Args, index: number): number | string {
 
 /** Replies with a distance, rounded to four decimals. */
 export function replyDistance(distance: number, reply: ReplyWriter): void {
-  reply.bulkText(distance.toFixed(DISTANCE_DECIMALS));
+  const scale = 10 ** DISTANCE_DECIMALS;
+  const scaled = Math.round(distance * scale);
+  // `toFixed` is slow, and is needed only near a tie, which the product's rounding could decide.
+  if (!(Math.abs(distance * scale - scaled) < 0.499))
+    return reply.bulkText(distance.toFixed(DISTANCE_DECIMALS));
+  const whole = Math.floor(scaled / scale);
+  reply.bulkText(`${whole}.${String(scaled - whole * scale).padStart(DISTANCE_DECIMALS, "0")}`);
 }
 
 /** Replies with a longitude and a latitude, each with up to 17 decimals. */
@@ -58,7 +64,10 @@ export function replyPosition(position: GeoPosition, reply: ReplyWriter): void {
 /** Formats the exact value of a double, rounded to 17 decimals and without trailing zeros. */
 function degreesText(degrees: number): string {
   // `toFixed` is exact and much faster, but rounds a tie up. A tie is a multiple of 2^-18.
-  if (!Number.isInteger(degrees * 2 ** 18)) return degrees.toFixed(17).replace(/\.?0+$/, "");
+  if (!Number.isInteger(degrees * 2 ** 18)) {
+    const text = degrees.toFixed(17);
+    return text.endsWith("0") ? text.replace(/\.?0+$/, "") : text;
+  }
   let mantissa = degrees;
   let exponent = 0;
   for (; !Number.isInteger(mantissa); exponent--) mantissa *= 2;

@@ -47,8 +47,8 @@ export function decodeScore(score: number, target: GeoPosition): void {
   const low = integer - high * WORD;
   const row = compactBits(low) + compactBits(high) * 0x10000;
   const column = compactBits(low >>> 1) + compactBits(high >>> 1) * 0x10000;
-  const longitude = (westOf(column, STEP_MAX) + westOf((column + 1) % WORD, STEP_MAX)) / 2;
-  const latitude = (southOf(row, STEP_MAX) + southOf((row + 1) % WORD, STEP_MAX)) / 2;
+  const longitude = (westOf(column, STEP_MAX) + westOf((column + 1) >>> 0, STEP_MAX)) / 2;
+  const latitude = (southOf(row, STEP_MAX) + southOf((row + 1) >>> 0, STEP_MAX)) / 2;
   target.longitude = Math.max(-LONGITUDE_MAX, Math.min(LONGITUDE_MAX, longitude));
   target.latitude = Math.max(-LATITUDE_MAX, Math.min(LATITUDE_MAX, latitude));
 }
@@ -62,12 +62,12 @@ export function cellOf(longitude: number, latitude: number, step: number): Cell 
 
 /** Returns the longitude of a column's western edge. */
 export function westOf(column: number, step: number): number {
-  return -LONGITUDE_MAX + (column / 2 ** step) * (LONGITUDE_MAX * 2);
+  return -LONGITUDE_MAX + (column / (1 << step)) * (LONGITUDE_MAX * 2);
 }
 
 /** Returns the latitude of a row's southern edge. */
 export function southOf(row: number, step: number): number {
-  return -LATITUDE_MAX + (row / 2 ** step) * (LATITUDE_MAX * 2);
+  return -LATITUDE_MAX + (row / (1 << step)) * (LATITUDE_MAX * 2);
 }
 
 /**
@@ -79,7 +79,8 @@ export function cellScore(cell: Cell, cells: 0 | 1): number {
   const low = spreadBits(row) + spreadBits(column) * 2;
   const high = spreadBits(row >>> 16) + spreadBits(column >>> 16) * 2;
   // Only the sum is rounded. Beyond the edges of the map, it does not fit in 53 bits.
-  return (high * WORD + (low + cells)) * 4 ** (STEP_MAX - step);
+  const side = 1 << (STEP_MAX - step);
+  return (high * WORD + (low + cells)) * side * side;
 }
 
 /** Returns the standard geohash of a position: 10 characters, followed by "0" as in Redis. */
@@ -88,13 +89,9 @@ export function geohashText(position: GeoPosition): string {
   const row = intervalIndex(position.latitude, POLE_LATITUDE, STEP_MAX);
   let text = "";
   // Each character encodes five of the 52 bits, which alternate starting with the longitude.
-  for (let from = 0; from < 50; from += 5) {
-    let five = 0;
-    for (let bit = from; bit < from + 5; bit++) {
-      const source = bit % 2 === 0 ? column : row;
-      five = five * 2 + ((source >>> (STEP_MAX - 1 - (bit >>> 1))) & 1);
-    }
-    text += ALPHABET[five]!;
+  for (let shift = STEP_MAX - 5; shift > 0; shift -= 5) {
+    const ten = spreadBits((column >>> shift) & 31) * 2 + spreadBits((row >>> shift) & 31);
+    text += ALPHABET[ten >>> 5]! + ALPHABET[ten & 31]!;
   }
   return `${text}0`;
 }
@@ -103,7 +100,7 @@ export function geohashText(position: GeoPosition): string {
  * Returns which of 2^step equal intervals of [-max, max] contains `degrees`, or 2^step for `max`.
  */
 function intervalIndex(degrees: number, max: number, step: number): number {
-  return Math.floor(((degrees + max) / (max * 2)) * 2 ** step);
+  return Math.floor(((degrees + max) / (max * 2)) * (1 << step));
 }
 
 /** Spreads 16 bits over the even bit positions of a 32-bit word. */

@@ -43,6 +43,12 @@ export function distanceIfInside(shape: SearchShape, position: GeoPosition): num
   const { center, unitMeters } = shape;
   const { longitude, latitude } = position;
   if (shape.kind === "polygon" && !isInPolygon(shape.corners, position)) return OUTSIDE;
+  // No distance is less than its north-south part. The margin exceeds any rounding error.
+  if (
+    shape.kind === "circle" &&
+    latitudeMeters(latitude, center.latitude) > shape.radius * unitMeters + 1
+  )
+    return OUTSIDE;
   if (shape.kind === "box") {
     const fromNorthToSouth = latitudeMeters(latitude, center.latitude);
     if (fromNorthToSouth > (shape.height * unitMeters) / 2) return OUTSIDE;
@@ -172,7 +178,7 @@ function canSkipNeighbor(cell: Cell, columns: number, rows: number, bounds: Boun
  */
 function neighbor(cell: Cell, columns: number, rows: number): Cell {
   const { step, column, row } = cell;
-  const wrap = (place: number): number => (place + 2 ** step) % 2 ** step;
+  const wrap = (place: number): number => place & ((1 << step) - 1);
   return {
     step,
     column: columns === 0 ? column : wrap(column + columns),

@@ -7,6 +7,7 @@ import { FIRST_KEY } from "../arguments.ts";
 import type { CommandContext, DataCommand } from "../command.ts";
 import { defineCommands } from "../define.ts";
 import { entrySupports } from "../../base/features.ts";
+import { firstSortedIndexes, indexesBelow } from "../sorting/merge-sort.ts";
 import { ScoredMemberList } from "../sorted-sets/scored-member-list.ts";
 import { readSortedSet, storeMembers } from "../sorted-sets/open-sorted-set.ts";
 import { expectWork, rejectExcessiveWork } from "../work.ts";
@@ -137,12 +138,13 @@ const chosen: ScoredMemberList = new ScoredMemberList();
 const position: GeoPosition = { longitude: 0, latitude: 0 };
 
 function searchHandler(form: SearchForm): DataCommand["apply"] {
+  const formWithPolygons = { ...form, hasPolygons: true };
   return (context: CommandContext, args: Args, reply: ReplyWriter): void => {
     const set = readSortedSet(context, args, form.keyAt, reply);
     if (set === undefined) return;
     const isSupported = form.store === "none" || entrySupports(context.semantics, "queuesAndLocks");
     const hasPolygons = form.center === "options" && isSupported;
-    const search = readSearch(args, { ...form, hasPolygons }, set);
+    const search = readSearch(args, hasPolygons ? formWithPolygons : form, set);
     if (typeof search === "string") {
       reply.error(search);
       return;
@@ -180,11 +182,13 @@ function findPositions(set: SortedSetValue, search: GeoSearch): number[] {
   for (const cell of cellsOf(shape)) {
     const end = cellScore(cell, 1);
     let more = set.seekScore(cellScore(cell, 0), false);
-    for (; more && meters.length < enough && set.score < end; more = set.next()) {
-      decodeScore(set.score, position);
+    for (; more && meters.length < enough; more = set.next()) {
+      const { score } = set;
+      if (score >= end) break;
+      decodeScore(score, position);
       const distance = distanceIfInside(shape, position);
       if (distance === OUTSIDE) continue;
-      found.add(set.score, set.bytes, set.view, set.memberOffset, set.memberLength);
+      found.add(score, set.bytes, set.view, set.memberOffset, set.memberLength);
       meters.push(distance);
     }
   }
@@ -192,24 +196,26 @@ function findPositions(set: SortedSetValue, search: GeoSearch): number[] {
 }
 
 /** Applies the order and COUNT, and returns the selected indexes into `found`. */
-function selectResults(meters: readonly number[], search: GeoSearch): number[] {
+function selectResults(meters: readonly number[], search: GeoSearch): Uint32Array {
   const { count, isAny } = search;
-  const indexes = meters.map((_, index) => index);
   // COUNT without ANY selects the nearest members.
   const order = search.order === "none" && count > 0 && !isAny ? "nearest" : search.order;
-  if (order === "nearest") indexes.sort((left, right) => meters[left]! - meters[right]!);
-  else if (order === "farthest") indexes.sort((left, right) => meters[right]! - meters[left]!);
-  return count === 0 ? indexes : indexes.slice(0, count);
+  const limit = count === 0 ? meters.length : Math.min(count, meters.length);
+  if (order === "none") return indexesBelow(limit);
+  const sign = order === "nearest" ? 1 : -1;
+  return firstSortedIndexes(meters.length, limit, (left, right) =>
+    sign * meters[left]! > sign * meters[right]! ? 1 : 0,
+  );
 }
 
 function replyFound(
-  indexes: readonly number[],
+  indexes: Uint32Array,
   meters: readonly number[],
   search: GeoSearch,
   reply: ReplyWriter,
 ): void {
   const { withDistance, withHash, withPosition, shape } = search;
-  const extras = [withDistance, withHash, withPosition].filter(Boolean).length;
+  const extras = Number(withDistance) + Number(withHash) + Number(withPosition);
   reply.array(indexes.length);
   for (const index of indexes) {
     if (extras > 0) reply.array(1 + extras);
@@ -225,7 +231,7 @@ function replyFound(
 function store(
   context: CommandContext,
   args: Args,
-  indexes: readonly number[],
+  indexes: Uint32Array,
   meters: readonly number[],
   search: GeoSearch,
   reply: ReplyWriter,

@@ -58,14 +58,16 @@ function arcsineRest(square: number): number {
 }
 
 /** Returns sin(angle + quarters * pi / 2). */
-function shiftedSine(angle: number, quarters: number): number {
+function shiftedSine(angle: number, quarters: 0 | 1): number {
+  if (Math.abs(angle) < 0.75)
+    return quarters === 0 ? sineNearZero(angle, 0) : cosineNearZero(angle, 0);
   const quarter = Math.round(angle / HALF_PI);
   const head = angle - quarter * HALF_PI_HEAD;
   const correction = quarter * HALF_PI_TAIL;
   const rest = head - correction;
   const lost = head - rest - correction;
-  const quadrant = (((quarter + quarters) % 4) + 4) % 4;
-  const value = quadrant % 2 === 0 ? sineNearZero(rest, lost) : cosineNearZero(rest, lost);
+  const quadrant = (quarter + quarters) & 3;
+  const value = (quadrant & 1) === 0 ? sineNearZero(rest, lost) : cosineNearZero(rest, lost);
   return quadrant < 2 ? value : -value;
 }
 
@@ -85,10 +87,8 @@ function cosineNearZero(angle: number, lost: number): number {
   return head + (1 - head - half + rest);
 }
 
-function polynomial(coefficients: readonly number[], x: number): number {
-  let value = 0;
-  for (let power = coefficients.length - 1; power >= 0; power--) {
-    value = value * x + coefficients[power]!;
-  }
-  return value;
+/** Evaluates a polynomial with five or six coefficients. */
+function polynomial(terms: readonly number[], x: number): number {
+  const top = (terms.length > 5 ? terms[5]! : 0) * x + terms[4]!;
+  return (((top * x + terms[3]!) * x + terms[2]!) * x + terms[1]!) * x + terms[0]!;
 }

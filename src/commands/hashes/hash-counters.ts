@@ -1,5 +1,4 @@
 // Commands that increment hash fields: HINCRBY, which is exact for 64 bits, and HINCRBYFLOAT.
-import { viewOf } from "../../base/bytes.ts";
 import { KEEP_EXPIRY } from "../../storage/keyspace.ts";
 import type { HashValue } from "../../storage/values.ts";
 import type { Args } from "../../resp/args.ts";
@@ -10,7 +9,8 @@ import { FLOAT_OVERFLOW, INCREMENT_OVERFLOW, NOT_A_FLOAT, NOT_AN_INTEGER } from 
 import {
   INT64_MAX,
   INT64_MIN,
-  INTEGER_TEXT_BYTES_MAX,
+  NUMBER_BYTES,
+  NUMBER_VIEW,
   parseInt64,
   parseSafeInteger,
   writeAscii,
@@ -60,10 +60,6 @@ export const hashCounterCommands: readonly DataCommand[] = defineCommands("hash"
   },
 ]);
 
-/** A scratch buffer for the digits of an integer, valid only within one call. */
-const digits: Uint8Array = new Uint8Array(INTEGER_TEXT_BYTES_MAX);
-const digitsView: DataView = viewOf(digits);
-
 function hincrby(context: CommandContext, args: Args, reply: ReplyWriter): void {
   const increment = parseSafeInteger(args.bytes, args.offset(3), args.length(3));
   const isExact = !Number.isNaN(increment);
@@ -78,7 +74,7 @@ function hincrby(context: CommandContext, args: Args, reply: ReplyWriter): void 
   const value = exists ? parseSafeInteger(hash.bytes, hash.valueOffset, hash.valueLength) : 0;
   const sum = value + increment;
   if (Number.isSafeInteger(sum)) {
-    putText(context, hash, args, digits, digitsView, writeInteger(digits, sum));
+    putText(context, hash, args, writeInteger(NUMBER_BYTES, sum));
     reply.integer(sum);
     return;
   }
@@ -100,11 +96,10 @@ function putExact(
     return;
   }
   const text = sum.toString();
-  putText(context, hash, args, digits, digitsView, writeAscii(digits, text));
+  putText(context, hash, args, writeAscii(NUMBER_BYTES, text));
   reply.integerText(text);
 }
 
-/** This is not a hot path, so it uses strings and bigints. See `long-double.ts`. */
 function hincrbyfloat(context: CommandContext, args: Args, reply: ReplyWriter): void {
   const increment = parseLongDoubleBytes(args.bytes, args.offset(3), args.length(3));
   if (increment === undefined || increment === "infinite") {
@@ -125,25 +120,15 @@ function hincrbyfloat(context: CommandContext, args: Args, reply: ReplyWriter): 
     reply.error(FLOAT_OVERFLOW);
     return;
   }
-  const text = formatLongDouble(sum);
-  const bytes = new Uint8Array(text.length);
-  const length = writeAscii(bytes, text);
-  const view = viewOf(bytes);
-  putText(context, hash, args, bytes, view, length);
-  reply.bulk(bytes, view, 0, length);
+  const length = writeAscii(NUMBER_BYTES, formatLongDouble(sum));
+  putText(context, hash, args, length);
+  reply.bulk(NUMBER_BYTES, NUMBER_VIEW, 0, length);
 }
 
-/** Sets the field in argument 2 to `bytes[0, length)`, and keeps its TTL. */
-function putText(
-  context: CommandContext,
-  hash: HashValue,
-  args: Args,
-  bytes: Uint8Array,
-  view: DataView,
-  length: number,
-): void {
-  const [offset, nameLength] = [args.offset(2), args.length(2)];
-  hash.put(args.bytes, args.view, offset, nameLength, bytes, view, 0, length, KEEP_EXPIRY);
+/** Sets the field in argument 2 to the start of `NUMBER_BYTES`, and keeps its TTL. */
+function putText(context: CommandContext, hash: HashValue, args: Args, length: number): void {
+  const [offset, nameLength, { bytes, view }] = [args.offset(2), args.length(2), args];
+  hash.put(bytes, view, offset, nameLength, NUMBER_BYTES, NUMBER_VIEW, 0, length, KEEP_EXPIRY);
   context.events?.addField(2);
   context.events?.modified(1);
 }

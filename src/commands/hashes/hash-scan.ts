@@ -46,23 +46,16 @@ const PAIRS: ElementReply<HashValue> = {
 
 const WITH_VALUES = { word: "WITHVALUES", shape: PAIRS };
 
-const nameOffset = (hash: HashValue): number => hash.fieldOffset;
-const nameLength = (hash: HashValue): number => hash.fieldLength;
-const isFieldExpired = (hash: HashValue): boolean => hash.isExpired;
 const SCANNED_FIELDS: ScanFormat<HashValue> = {
   parts: 1,
   wholeCountMax: SMALL_HASH_FIELDS_MAX,
-  nameOffset,
-  nameLength,
-  isExpired: isFieldExpired,
+  nameOffset: (hash) => hash.fieldOffset,
+  nameLength: (hash) => hash.fieldLength,
   write: replyField,
 };
 const SCANNED_PAIRS: ScanFormat<HashValue> = {
+  ...SCANNED_FIELDS,
   parts: 2,
-  wholeCountMax: SMALL_HASH_FIELDS_MAX,
-  nameOffset,
-  nameLength,
-  isExpired: isFieldExpired,
   write: replyPair,
   option: { word: "NOVALUES", format: SCANNED_FIELDS },
 };

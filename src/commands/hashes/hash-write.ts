@@ -1,4 +1,5 @@
 // Commands that set and delete hash fields: HSET, HMSET, HSETNX, HDEL and HGETDEL.
+import { BUILT_COUNT_MIN } from "../../storage/values.ts";
 import type { Args } from "../../resp/args.ts";
 import type { ReplyWriter } from "../../resp/reply-writer.ts";
 import type { CommandContext, DataCommand } from "../command.ts";
@@ -122,8 +123,10 @@ function setFields(context: CommandContext, args: Args, name: string, reply: Rep
   if (hash === null) return -1;
   hash.expectNames(args, 2, 2);
   let added = 0;
+  const builds = args.count > 2 * BUILT_COUNT_MIN && hash.count === 0 && hash.sortNames(args, 2, 2);
+  if (builds) hash.build();
   for (let index = 2; index < args.count; index += 2) {
-    if (putField(hash, args, index, index + 1)) added++;
+    if (builds || putField(hash, args, index, index + 1)) added++;
     context.events?.addField(index);
   }
   context.events?.modified(1);
@@ -144,8 +147,10 @@ function hdel(context: CommandContext, args: Args, reply: ReplyWriter): void {
   const hash = openHash(context, args, reply);
   if (hash === null) return;
   hash.expectNames(args, 2);
-  let removed = 0;
-  for (let index = 2; index < args.count; index++) {
+  // An event lists the removed fields in the order of the arguments.
+  const swept = args.count > 3 && !context.events ? hash.removeNames(args, 2) : -1;
+  let removed = Math.max(swept, 0);
+  for (let index = swept < 0 ? 2 : args.count; index < args.count; index++) {
     if (!findField(hash, args, index)) continue;
     hash.remove();
     removed++;

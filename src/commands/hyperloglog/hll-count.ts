@@ -1,18 +1,31 @@
 // Estimates the cardinality of a HyperLogLog as Redis does, with the estimator from Otmar Ertl,
 // "New cardinality estimation algorithms for HyperLogLog sketches" (arXiv:1702.01284).
-import { ENCODING_DENSE, encodingOf, HEADER_BYTES, REGISTER_MAX, REGISTERS } from "./hll-format.ts";
-import { coversAll, runBytes, runLength, runValue } from "./sparse-runs.ts";
+import { kernel, RESULT_AT, SOURCE_AT } from "../kernel.ts";
+import {
+  DENSE_BYTES,
+  ENCODING_DENSE,
+  encodingOf,
+  HEADER_BYTES,
+  REGISTER_MAX,
+  REGISTERS,
+} from "./hll-format.ts";
+import type { HyperLogLog } from "./hyper-log-log.ts";
 
 /** 1 / (2 ln 2). */
 const ALPHA = 0.5 / Math.LN2;
 
-/** Unpacked registers, one byte each, into which HyperLogLogs are merged for an estimate. */
+const PACKED_BYTES: number = DENSE_BYTES - HEADER_BYTES;
+
+/**
+ * The registers into which HyperLogLogs are merged. They are in the kernel's memory, in the dense
+ * encoding, so each use must start with `clear`.
+ */
 export class RegisterSet {
-  readonly values: Uint8Array = new Uint8Array(REGISTERS);
-  readonly #counts = new Int32Array(64);
+  #isEmpty = true;
 
   clear(): void {
-    this.values.fill(0);
+    this.#isEmpty = true;
+    kernel().bytes.fill(0, RESULT_AT, RESULT_AT + PACKED_BYTES);
   }
 
   /**
@@ -20,39 +33,33 @@ export class RegisterSet {
    * is corrupt.
    */
   merge(bytes: Uint8Array, at: number, length: number): boolean {
-    const { values } = this;
+    const { bytes: merged, loops } = kernel();
+    const end = at + length;
+    const wasEmpty = this.#isEmpty;
+    this.#isEmpty = false;
     if (encodingOf(bytes, at, length) === ENCODING_DENSE) {
-      this.#mergeDense(bytes, at);
+      merged.set(bytes.subarray(at + HEADER_BYTES, end), wasEmpty ? RESULT_AT : SOURCE_AT);
+      if (!wasEmpty) loops.mergeRegisters(PACKED_BYTES);
       return true;
     }
-    const end = at + length;
-    if (!coversAll(bytes, at + HEADER_BYTES, end)) return false;
-    let register = 0;
-    for (let run = at + HEADER_BYTES; run < end; run += runBytes(bytes[run]!)) {
-      const value = runValue(bytes[run]!);
-      const runEnd = register + runLength(bytes, run, end);
-      for (; register < runEnd; register++) {
-        if (value > values[register]!) values[register] = value;
-      }
-    }
-    return true;
+    // Each run covers a register and takes at most two bytes.
+    if (length - HEADER_BYTES > 2 * REGISTERS) return false;
+    merged.set(bytes.subarray(at + HEADER_BYTES, end), SOURCE_AT);
+    return loops.mergeRuns(length - HEADER_BYTES) === 1;
   }
 
-  /** The dense encoding packs four registers into three bytes. */
-  #mergeDense(bytes: Uint8Array, at: number): void {
-    const { values } = this;
-    let byte = at + HEADER_BYTES;
-    for (let register = 0; register < REGISTERS; register += 4, byte += 3) {
-      const word = bytes[byte]! | (bytes[byte + 1]! << 8) | (bytes[byte + 2]! << 16);
-      const value0 = word & 63;
-      const value1 = (word >>> 6) & 63;
-      const value2 = (word >>> 12) & 63;
-      const value3 = word >>> 18;
-      if (value0 > values[register]!) values[register] = value0;
-      if (value1 > values[register + 1]!) values[register + 1] = value1;
-      if (value2 > values[register + 2]!) values[register + 2] = value2;
-      if (value3 > values[register + 3]!) values[register + 3] = value3;
+  /** Raises the registers of `target`, which must have been merged, to the merged values. */
+  copyTo(target: HyperLogLog): void {
+    const { bytes, view } = kernel();
+    for (let register = 0; register < REGISTERS && !target.isDense; register += 4) {
+      // Three bytes hold four registers.
+      let word = view.getInt32(RESULT_AT + (register >>> 2) * 3, true) & 0xffffff;
+      for (let index = register; word !== 0; word >>>= 6, index++) {
+        if ((word & 63) > 0) target.set(index, word & 63);
+      }
     }
+    if (target.isDense)
+      target.bytes.set(bytes.subarray(RESULT_AT, RESULT_AT + PACKED_BYTES), HEADER_BYTES);
   }
 
   /**
@@ -60,12 +67,14 @@ export class RegisterSet {
    * produce.
    */
   estimate(): number {
-    const counts = this.#counts;
-    counts.fill(0);
-    for (const value of this.values) counts[value]!++;
-    let sum = REGISTERS * tau(1 - counts[REGISTER_MAX]! / REGISTERS);
-    for (let value = REGISTER_MAX - 1; value >= 1; value--) sum = (sum + counts[value]!) * 0.5;
-    sum += REGISTERS * sigma(counts[0]! / REGISTERS);
+    const { view, loops } = kernel();
+    loops.countRegisters(PACKED_BYTES);
+    const countOf = (value: number): number => view.getInt32(SOURCE_AT + 4 * value, true);
+    let zeros = REGISTERS;
+    for (let value = 1; value < 64; value++) zeros -= countOf(value);
+    let sum = REGISTERS * tau(1 - countOf(REGISTER_MAX) / REGISTERS);
+    for (let value = REGISTER_MAX - 1; value >= 1; value--) sum = (sum + countOf(value)) * 0.5;
+    sum += REGISTERS * sigma(zeros / REGISTERS);
     return Math.round((ALPHA * REGISTERS * REGISTERS) / sum);
   }
 }

@@ -135,6 +135,7 @@ function pfselftest(_context: CommandContext, _args: Args, reply: ReplyWriter): 
 
 function estimateOf(value: HyperLogLog): number {
   const registers = new RegisterSet();
+  registers.clear();
   registers.merge(value.bytes, 0, value.length);
   return registers.estimate();
 }

@@ -95,9 +95,8 @@ export class HyperLogLog {
     for (let at = HEADER_BYTES; at < length; at += runBytes(bytes[at]!)) {
       const value = runValue(bytes[at]!);
       const end = register + runLength(bytes, at, length);
-      for (; register < end; register++) {
-        if (value !== 0) setDenseRegister(dense, 0, register, value);
-      }
+      if (value === 0) register = end;
+      for (; register < end; register++) setDenseRegister(dense, 0, register, value);
     }
     this.#spare = bytes;
     this.bytes = dense;
@@ -128,15 +127,21 @@ export class HyperLogLog {
     let first = this.#startRegister;
     let length = 0;
     let previous = -1;
-    for (; at < this.length; at += runBytes(bytes[at]!), first += length) {
-      length = runLength(bytes, at, this.length);
+    let previousFirst = 0;
+    let startAt = at;
+    let startRegister = first;
+    for (const end = this.length; at < end; at += runBytes(bytes[at]!), first += length) {
+      length = runLength(bytes, at, end);
       if (index < first + length) break;
       if (previous !== -1) {
-        this.#startAt = previous;
-        this.#startRegister = first - runLength(bytes, previous, this.length);
+        startAt = previous;
+        startRegister = previousFirst;
       }
       previous = at;
+      previousFirst = first;
     }
+    this.#startAt = startAt;
+    this.#startRegister = startRegister;
     if (at >= this.length) return SET_CORRUPT;
     if (previous === -1 && at > HEADER_BYTES) {
       // The search started at this run, but merging needs the previous run, so start over.
@@ -167,7 +172,7 @@ export class HyperLogLog {
     const growth = end - runBytes(run);
     if (growth > 0 && this.length + growth > SPARSE_BYTES_MAX) return false;
     if (next < this.length) bytes.copyWithin(next + growth, next, this.length);
-    bytes.set(parts.subarray(0, end), at);
+    for (let part = 0; part < end; part++) bytes[at + part] = parts[part]!;
     this.length += growth;
     return true;
   }

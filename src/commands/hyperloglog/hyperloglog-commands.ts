@@ -1,4 +1,5 @@
 // PFADD, PFCOUNT and PFMERGE, and the table of all HyperLogLog commands.
+import { Buffer } from "node:buffer";
 import type { Ref } from "../../storage/keyspace.ts";
 import type { Args } from "../../resp/args.ts";
 import type { ReplyWriter } from "../../resp/reply-writer.ts";
@@ -10,12 +11,12 @@ import { rejectExcessiveWork } from "../work.ts";
 import { RegisterSet } from "./hll-count.ts";
 import { debugCommands } from "./hll-debug.ts";
 import {
+  DENSE_BYTES,
   denseOffsetOf,
   denseRegister,
   ENCODING_DENSE,
   HEADER_BYTES,
   markStale,
-  REGISTERS,
   setDenseRegister,
   storedCountHigh,
   storedCountLow,
@@ -142,15 +143,50 @@ function addDense(context: CommandContext, args: Args, found: Ref): boolean {
 
 function pfcount(context: CommandContext, args: Args, reply: ReplyWriter): void {
   if (rejectExcessiveWork(context, (args.count - 1) * MERGE_ELEMENTS, reply)) return;
+  if (args.count === 2) return countOne(context, args, reply);
   registers.clear();
   for (let index = 1; index < args.count; index++) {
     const ref = readKey(context, args, index);
     if (rejectNonHyperLogLog(context, ref, reply)) return;
-    if (ref === 0) continue;
-    if (args.count === 2 && replyStoredCount(context, ref, reply)) return;
-    if (!mergeRecord(context, ref, reply)) return;
+    if (ref !== 0 && !mergeRecord(context, ref, reply)) return;
   }
+  replyEstimate(registers.estimate(), reply);
+}
+
+/**
+ * Copies of recently counted values with their estimates, by the hash of the key. An estimate is
+ * used only for the same bytes, so it cannot be stale. The copies take at most 3 MiB.
+ */
+const counted: { bytes: Buffer; length: number; estimate: number }[] = [];
+const COUNTED_MAX = 255;
+
+function countOne(context: CommandContext, args: Args, reply: ReplyWriter): void {
+  const ref = readKey(context, args, 1);
+  if (ref === 0) return reply.integer(0);
+  if (rejectNonHyperLogLog(context, ref, reply) || replyStoredCount(context, ref, reply)) return;
+  const { keyspace } = context;
+  const bytes = keyspace.bytesOf(ref);
+  const at = keyspace.valueOffsetOf(ref);
+  const length = keyspace.valueLengthOf(ref);
+  update.compute(args.view, args.offset(1), args.length(1));
+  const last = (counted[update.index % COUNTED_MAX] ??= {
+    bytes: Buffer.alloc(DENSE_BYTES),
+    length: 0,
+    estimate: 0,
+  });
+  if (last.length === length && last.bytes.compare(bytes, at, at + length, 0, length) === 0)
+    return replyEstimate(last.estimate, reply);
+  registers.clear();
+  if (!mergeRecord(context, ref, reply)) return;
   const estimate = registers.estimate();
+  replyEstimate(estimate, reply);
+  if (length > DENSE_BYTES) return;
+  last.bytes.set(bytes.subarray(at, at + length));
+  last.length = length;
+  last.estimate = estimate;
+}
+
+function replyEstimate(estimate: number, reply: ReplyWriter): void {
   if (Number.isSafeInteger(estimate)) reply.integer(estimate);
   else reply.integerText(estimate < 2 ** 63 ? String(BigInt(estimate)) : NO_ESTIMATE);
 }
@@ -185,10 +221,7 @@ function pfmerge(context: CommandContext, args: Args, reply: ReplyWriter): void 
     reply.error(CORRUPT);
     return;
   }
-  for (let register = 0; register < REGISTERS; register++) {
-    const value = registers.values[register]!;
-    if (value > 0) edited.set(register, value);
-  }
+  registers.copyTo(edited);
   markStale(edited.bytes, 0);
   storeHyperLogLog(context, args, 1, target, edited);
   context.events?.modified(1);

@@ -1,6 +1,6 @@
 // Maps an element to a HyperLogLog register and a value for it, using MurmurHash64A computed in
 // 32-bit words.
-import { highProduct } from "../strings/high-product.ts";
+import { highProduct } from "./high-product.ts";
 import { REGISTER_MAX, REGISTERS } from "./hll-format.ts";
 
 /** The seed that Redis uses. */

@@ -46,9 +46,10 @@ function makeTags(): Uint16Array {
 /** Returns the key of a token's pointer in a slot. */
 export function pointerOf(slot: number, name: Uint8Array): Uint8Array {
   tags ??= makeTags();
-  const pointer = new Uint8Array(TAG_BYTES + name.length);
+  // A view of a small typed array outside the pool would move it off the heap, which is slow.
+  const pointer = Buffer.allocUnsafe(TAG_BYTES + name.length);
   const tag = slot === EVERY_SLOT ? 0 : tags[slot]!;
-  pointer.set([LEFT_BRACE, tag >>> 8, tag & 0xff, RIGHT_BRACE]);
+  pointer.writeInt32BE((LEFT_BRACE << 24) | (tag << 8) | RIGHT_BRACE);
   pointer.set(name, TAG_BYTES);
   return pointer;
 }

@@ -36,7 +36,7 @@ export const watchVersionsCommand: DataCommand = internalCommand("transactions",
 
 function watchVersions(context: CommandContext, args: Args, reply: ReplyWriter): void {
   const keyspace = context.keyspace;
-  const bytes = new Uint8Array((args.count - 1) * WATCH_VERSION_BYTES);
+  const bytes = Buffer.allocUnsafe((args.count - 1) * WATCH_VERSION_BYTES);
   const view = viewOf(bytes);
   for (let key = 1; key < args.count; key++) {
     const at = (key - 1) * WATCH_VERSION_BYTES;

@@ -74,8 +74,8 @@ export class JsonBudget {
   }
 
   /** Charges for the hash collisions of a long member name that is added to a map or set. */
-  chargeHash(name: string): void {
-    if (name.length > HASHED_LENGTH_MAX) this.surcharge(this.#longNames++ * (name.length >>> 11));
+  chargeHash(length: number): void {
+    if (length > HASHED_LENGTH_MAX) this.surcharge(this.#longNames++ * (length >>> 11));
   }
 
   /** Charges for scanning `bytes` bytes. */

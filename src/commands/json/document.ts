@@ -4,6 +4,7 @@
 import { limits } from "../../base/limits/limits.ts";
 import type { JsonValue } from "../../storage/values.ts";
 import type { JsonBudget } from "./budget.ts";
+import { divide } from "./divide.ts";
 import {
   type JsonBranch,
   branchOf,
@@ -15,7 +16,10 @@ import {
   Pieces,
   ROOT_KEY,
 } from "./pieces.ts";
-import { eachChild, isNumeric, isVector, type JsonType, typeOfText } from "./text.ts";
+import { eachChildRange, isNumeric, isVector, type JsonType, typeOfText } from "./text.ts";
+
+/** Up to this number of members, a search through them is cheaper than building a map. */
+const SEARCHED_MEMBERS_MAX = 32;
 
 /**
  * A document with the uncommitted changes of one command.
@@ -100,8 +104,9 @@ export class JsonSlot implements Piece {
     document: OpenDocument,
     parent: JsonContainer | null,
     { name, order, content }: Piece,
+    isCharged = false,
   ) {
-    document.budget.spend(1);
+    if (!isCharged) document.budget.spend(1);
     this.document = document;
     this.parent = parent;
     this.depth = parent === null ? 0 : parent.slot.depth + 1;
@@ -178,9 +183,11 @@ export class JsonSlot implements Piece {
   /** Updates `content` to the form to store, and queues the changes of all descendants. */
   flush(): void {
     const isLong = this.content.length > limits.jsonPieceBytesMax && !this.isVector;
-    const container = isLong && this.isDirty ? this.container : this.#container;
-    if (container === null || !(container.isChanged || (isLong && container.id === 0))) return;
-    const content = container.flush();
+    const container = this.#container;
+    let { content } = this;
+    if (container === null) {
+      if (isLong && this.isDirty) content = divide(this.document, content);
+    } else if (container.isChanged || (isLong && container.id === 0)) content = container.flush();
     this.isDirty ||= content !== this.content;
     this.content = content;
   }
@@ -198,8 +205,12 @@ export class JsonContainer implements JsonBranch {
   #unread: JsonBranch | null;
   /** The elements of a vector. Reading one must not cost a slot for each of the others. */
   readonly #numbers: string[] | null = null;
-  /** The loaded children. Null marks a removed child. */
-  readonly #children = new Map<ChildName, JsonSlot | null>();
+  /** The text of a container that is no branch, and the offsets of each child and its value. */
+  readonly #source: string;
+  readonly #starts: number[] = [];
+  /** The children by index, if all were read together and `#children` was not needed since. */
+  #all: JsonSlot[] | null = null;
+  #byName: Map<ChildName, JsonSlot | null> | null = null;
   #changed: Set<ChildName> | null = null;
 
   constructor(slot: JsonSlot, branch: JsonBranch | null) {
@@ -211,6 +222,7 @@ export class JsonContainer implements JsonBranch {
     this.size = branch?.size ?? 0;
     this.edge = branch?.edge ?? 0;
     this.#unread = branch;
+    this.#source = slot.content;
     if (branch !== null) return;
     if (slot.isVector) {
       budget.scan(slot.content.length);
@@ -218,11 +230,21 @@ export class JsonContainer implements JsonBranch {
       this.size = this.#numbers.length;
       return;
     }
-    eachChild(slot.content, budget, (content, name) => {
-      const order = this.size++;
-      this.#cacheChild({ name: this.isArray ? order : name, order, content });
+    // Each child is charged now, but gets its slot only when it is used.
+    eachChildRange(slot.content, budget, (at, from) => {
+      budget.spend(1);
+      this.size = this.#starts.push(at, from) >>> 1;
     });
+    this.#all = new Array<JsonSlot>(this.size);
     if (!this.isArray) this.edge = this.size;
+  }
+
+  /** The loaded children. Null marks a removed child. */
+  get #children(): Map<ChildName, JsonSlot | null> {
+    const children = (this.#byName ??= new Map<ChildName, JsonSlot | null>());
+    if (this.#all !== null) for (const slot of this.#listAll()) children.set(slot.name, slot);
+    this.#all = null;
+    return children;
   }
 
   get isChanged(): boolean {
@@ -243,12 +265,15 @@ export class JsonContainer implements JsonBranch {
   slots(): JsonSlot[] {
     const { budget, pieces } = this.slot.document;
     budget.spend(1 + (this.size >>> 2));
+    if (this.#unread !== null && this.#byName === null) this.#all = [];
     for (const piece of this.#unread === null ? [] : pieces.childrenOf(this.#unread)) {
-      if (typeof piece.name === "string") budget.chargeHash(piece.name);
-      if (!this.#children.has(piece.name)) this.#cacheChild(piece);
+      if (typeof piece.name === "string") budget.chargeHash(piece.name.length);
+      if (this.#all !== null) this.#all.push(new JsonSlot(this.slot.document, this, piece));
+      else if (!this.#children.has(piece.name)) this.#cacheChild(piece);
     }
     this.#unread = null;
     if (this.isArray) return this.#range(0, this.size);
+    if (this.#all !== null) return this.#listAll();
     const members = [...this.#children.values()].filter((slot) => slot !== null);
     return members.sort((left, right) => left.order - right.order);
   }
@@ -316,20 +341,44 @@ export class JsonContainer implements JsonBranch {
       this.id = document.nextId();
       for (const slot of this.slots()) {
         slot.isDirty = true;
-        this.#flushChild(slot.name);
+        this.#flushChild(slot.name, slot);
       }
     } else for (const name of this.#changed ?? []) this.#flushChild(name);
     return contentOf(this);
   }
 
-  #flushChild(name: ChildName): void {
-    const slot = this.#children.get(name) ?? null;
+  #flushChild(name: ChildName, slot: JsonSlot | null = this.#children.get(name) ?? null): void {
     slot?.flush();
     if (slot?.isDirty === false) return;
     this.slot.document.pieces.change(keyOf(this.id, name), slot === null ? null : entryOf(slot));
   }
 
+  #listAll(): JsonSlot[] {
+    for (let order = 0; order < this.#all!.length; order++) this.#nth(order);
+    return this.#all!.slice();
+  }
+
+  #nth(order: number): JsonSlot {
+    const known = this.#all![order];
+    if (known !== undefined) return known;
+    const [text, starts] = [this.#source, this.#starts];
+    const from = starts[2 * order + 1]!;
+    const name = this.isArray ? order : text.slice(starts[2 * order]! + 1, from - 2);
+    const content = text.slice(from, (starts[2 * order + 2] ?? text.length) - 1);
+    const piece = { name, order, content };
+    return (this.#all![order] = new JsonSlot(this.slot.document, this, piece, true));
+  }
+
   #child(name: ChildName): JsonSlot | null {
+    if (this.#all !== null && typeof name === "number") return this.#nth(name - this.edge);
+    if (this.#all !== null && this.id === 0 && this.size <= SEARCHED_MEMBERS_MAX) {
+      const [starts, text] = [this.#starts, name as string];
+      for (let at = 0; at < starts.length; at += 2) {
+        const fits = starts[at + 1]! - starts[at]! - 3 === text.length;
+        if (fits && this.#source.startsWith(text, starts[at]! + 1)) return this.#nth(at >>> 1);
+      }
+      return null;
+    }
     const known = this.#children.get(name);
     if (known === undefined && this.#numbers !== null)
       return this.#cacheChild({ name, order: 0, content: this.#numbers[name as number]! });

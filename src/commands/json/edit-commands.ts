@@ -144,12 +144,11 @@ function changeNumbers(call: JsonCall, isProduct: boolean): JsonCommandReply {
   const last = results.findLast((result) => result !== null);
   // Followers apply the command without the client's RESP version, so the version must not affect
   // the data or the charged work.
-  if (call.protocol === 3) {
+  if (call.protocol === 3)
     return call.store(
       document,
-      results.map((result) => (result === null ? null : numberReply(result))),
+      results.map((text) => text && numberReply(text)),
     );
-  }
   if (!path.isDotSyntax) return call.store(document, `[${results.map(String).join(",")}]`);
   if (last !== undefined) return call.store(document, last);
   throw new JsonCommandError(`${missingPath(path)} or does not contains a number`);

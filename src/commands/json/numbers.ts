@@ -45,6 +45,7 @@ export function textOfDouble(value: number): string {
 /** Returns -1, 0 or 1 if `left` is less than, equal to or greater than `right`. */
 export function compareNumbers(left: string, right: string): number {
   const isExact = Math.max(left.length, right.length) > SAFE_LENGTH && areIntegers(left, right);
-  const [x, y] = isExact ? [BigInt(left), BigInt(right)] : [Number(left), Number(right)];
+  const x = isExact ? BigInt(left) : Number(left);
+  const y = isExact ? BigInt(right) : Number(right);
   return x < y ? -1 : Number(x > y);
 }

@@ -15,6 +15,8 @@ export interface ParsedJson {
 const LITERAL = /-?(?:0|[1-9]\d*)(?:\.\d+)?(?:[eE][+-]?\d+)?|true|false|null/y;
 const ESCAPE = /\\(?:["\\/bfnrt]|u[\dA-Fa-f]{4})/y;
 const LONE_SURROGATE = /[\ud800-\udfff]/u;
+/** Up to this number of names, comparing all pairs is cheaper than building a set. */
+const COMPARED_NAMES_MAX = 12;
 const SPACE = 0x20;
 const ASCII_MAX = 0x7f;
 
@@ -24,6 +26,13 @@ export function parseJson(source: string, budget: JsonBudget): ParsedJson {
   // Parsing is more expensive than scanning text that is already compact.
   budget.scan(2 * source.length);
   return new Parser(source, budget).parse();
+}
+
+function hasDuplicates(names: readonly string[]): boolean {
+  if (names.length > COMPARED_NAMES_MAX) return new Set(names).size < names.length;
+  for (let at = 1; at < names.length; at++)
+    for (let before = 0; before < at; before++) if (names[before] === names[at]) return true;
+  return false;
 }
 
 /** Input that is already compact is not copied. `jsonDepthMax` limits the recursion. */
@@ -45,7 +54,8 @@ class Parser {
   parse(): ParsedJson {
     const source = this.#source;
     this.#value(0);
-    if (!Number.isNaN(this.#peek())) this.#fail("trailing characters");
+    // Reading beyond the end would make V8 compile slower code.
+    if (this.#at < source.length && !Number.isNaN(this.#peek())) this.#fail("trailing characters");
     if (!this.#isAscii && !isUtf8(Buffer.from(source, "latin1"))) {
       throw new JsonCommandError("ERR JSON must be valid UTF-8");
     }
@@ -55,7 +65,7 @@ class Parser {
 
   #value(depth: number): void {
     const code = this.#peek();
-    if (code === Char.quote) this.#string();
+    if (code === Char.quote) this.#string(false);
     else if (code === Char.openArray) this.#array(depth + 1);
     else if (code === Char.openObject) this.#object(depth + 1);
     else {
@@ -73,21 +83,22 @@ class Parser {
   }
 
   #object(depth: number): void {
-    const [start, partsBefore, from] = [this.#at, this.#parts.length, this.#from];
+    const start = this.#at;
+    const partsBefore = this.#parts.length;
+    const from = this.#from;
     if (this.#opensEmpty(depth, Char.closeObject)) return;
-    const names = new Set<string>();
-    let count = 0;
+    const names: string[] = [];
     do {
-      if (++count > limits.jsonPiecesMax) throw tooLarge();
+      if (names.length >= limits.jsonPiecesMax) throw tooLarge();
       if (this.#peek() !== Char.quote) this.#fail("key must be a string");
-      const name = this.#string();
-      this.#budget.chargeHash(name);
-      names.add(name);
+      const name = this.#string(true);
+      this.#budget.chargeHash(name.length);
+      names.push(name);
       if (this.#peek() !== Char.colon) this.#fail("expected `:`");
       this.#at++;
       this.#value(depth);
     } while (this.#readSeparator(Char.closeObject));
-    if (names.size === count) return;
+    if (!hasDuplicates(names)) return;
     // A duplicate member name keeps its first position and its last value.
     const sinceFrom = this.#parts.splice(partsBefore).join("");
     const all = sinceFrom + this.#source.slice(this.#from, this.#at);
@@ -117,26 +128,25 @@ class Parser {
     return code === Char.comma;
   }
 
-  /** Reads a string and returns its compact form. */
-  #string(): string {
+  /** Reads a string. For a member name, it returns the compact form. */
+  #string(isName: boolean): string {
     const source = this.#source;
-    const start = this.#at++;
+    const start = this.#at;
+    let at = start + 1;
     let isCompact = true;
-    for (let code; (code = source.charCodeAt(this.#at)) !== Char.quote;) {
+    for (let code; (code = source.charCodeAt(at)) !== Char.quote; at++) {
       if (code === Char.backslash) {
-        ESCAPE.lastIndex = this.#at;
-        if (!ESCAPE.test(source)) this.#fail("invalid escape");
-        if ("u/".includes(source[this.#at + 1]!)) isCompact = false;
-        this.#at = ESCAPE.lastIndex;
-      } else if (code >= SPACE) {
-        if (code > ASCII_MAX) this.#isAscii = false;
-        this.#at++;
-      } else this.#fail("control character in a string");
+        ESCAPE.lastIndex = at;
+        if (!ESCAPE.test(source)) this.#fail("invalid escape", at);
+        if ("u/".includes(source[at + 1]!)) isCompact = false;
+        at = ESCAPE.lastIndex - 1;
+      } else if (code > ASCII_MAX) this.#isAscii = false;
+      else if (!(code >= SPACE)) this.#fail("control character in a string", at);
     }
-    const given = source.slice(start, ++this.#at);
-    if (isCompact) return given;
+    this.#at = ++at;
+    if (isCompact) return isName ? source.slice(start, at) : "";
     this.#budget.spend(4);
-    const characters = JSON.parse(decodeUtf8(given)) as string;
+    const characters = JSON.parse(decodeUtf8(source.slice(start, at))) as string;
     // UTF-8 cannot encode a lone surrogate, and RedisJSON would not load it from an export.
     if (LONE_SURROGATE.test(characters)) this.#fail("lone surrogate in a string", start);
     const compact = encodeUtf8(JSON.stringify(characters));
@@ -146,6 +156,11 @@ class Parser {
 
   /** Skips whitespace and returns the next character code, or NaN at the end. */
   #peek(): number {
+    const code = this.#source.charCodeAt(this.#at);
+    return code > SPACE ? code : this.#skipWhitespace();
+  }
+
+  #skipWhitespace(): number {
     const source = this.#source;
     const start = this.#at;
     let code = source.charCodeAt(start);

@@ -53,10 +53,8 @@ const NOT_ASCII = /[\x80-\xff]/;
 const SPACE_AT_START = /^\$? /;
 const LITERAL = /-?\d[\d.eE+-]*|true|false|null/y;
 const SHOWN_BYTES = 128;
-/** Caches of parsed paths. Applications use the same few paths repeatedly. */
-const cachedPaths = new Map<string, JsonPath>();
-const cachedLegacyPaths = new Map<string, JsonPath>();
-const cachedStrictPaths = new Map<string, JsonPath>();
+/** The parsed paths of each syntax. Applications use the same few paths repeatedly. */
+const caches = Array.from({ length: 3 }, () => new Map<string, JsonPath>());
 const CACHED_PATHS_MAX = 1024;
 const CACHED_PATH_BYTES_MAX = 128;
 
@@ -65,12 +63,11 @@ export function parsePath(given: string, budget: JsonBudget): JsonPath {
   if (given.length > limits.jsonPathBytesMax) throw new JsonCommandError(pathTooLong());
   // Charge the full cost even on a cache hit, because the caches of the replicas differ.
   budget.spend(1 + (given.length >>> 2));
-  const cache = budget.isLegacy
-    ? cachedLegacyPaths
-    : budget.isStrict
-      ? cachedStrictPaths
-      : cachedPaths;
-  const found = cache.get(given);
+  const cache = caches[budget.isLegacy ? 2 : Number(budget.isStrict)]!;
+  // The validity of a filter depends on configurable limits, unless it is too short to reach them.
+  const safeBytes = Math.min(CACHED_PATH_BYTES_MAX, limits.jsonDepthMax, limits.jsonNumberBytesMax);
+  const isCached = given.length <= (given.includes("?") ? safeBytes : CACHED_PATH_BYTES_MAX);
+  const found = isCached ? cache.get(given) : undefined;
   if (found !== undefined) return found;
   if (!budget.isLegacy && SPACE_AT_START.test(given)) {
     throw new JsonCommandError(
@@ -81,8 +78,7 @@ export function parsePath(given: string, budget: JsonBudget): JsonPath {
   const start = given.startsWith(".") || given.startsWith("[") ? "$" : "$.";
   const full = given === "." ? "$" : (isDotSyntax ? start : "") + given;
   const path = { given, full, isDotSyntax, steps: new PathReader(full, budget).read() };
-  // Paths with filters are not cached, because their validity depends on configurable limits.
-  if (given.length <= CACHED_PATH_BYTES_MAX && !given.includes("?")) {
+  if (isCached) {
     if (cache.size === CACHED_PATHS_MAX) cache.clear();
     cache.set(given, path);
   }

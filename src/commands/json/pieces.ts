@@ -29,13 +29,14 @@ const ENTRY_HEAD_BYTES = 2;
  */
 const SEARCH_ELEMENTS = 3;
 /** With at least this many changes, sorting them first saves time. */
-const BULK_CHANGES = 16;
+const BULK_CHANGES = 4;
 /** Up to this length, copying an element costs less than making a string of it. */
 const SHORT_ELEMENT_BYTES = 64;
 const COMMA = 0x2c;
 
 /** Encodes an integer so that byte order equals numeric order: a length byte, then the digits. */
 export function packInteger(value: number): string {
+  if (value > 0 && value < 256) return String.fromCharCode(ZERO_HEAD + 1, value);
   const isNegative = value < 0;
   let digits = "";
   for (let rest = isNegative ? -1 - value : value; rest > 0; rest = Math.floor(rest / 256)) {
@@ -161,9 +162,14 @@ export class Pieces {
   textOf(content: string): string {
     const branch = branchOf(content);
     if (branch === null) return content;
-    const parts: string[] = [];
-    this.#addParts(branch, parts);
-    return parts.join("");
+    // V8 concatenates without copying, so each byte is copied once, however deeply it is nested.
+    let [text, separator] = [branch.isArray ? "[" : "{", ""];
+    for (const child of this.childrenOf(branch)) {
+      text +=
+        (branch.isArray ? separator : `${separator}"${child.name}":`) + this.textOf(child.content);
+      separator = ",";
+    }
+    return text + (branch.isArray ? "]" : "}");
   }
 
   /**
@@ -190,22 +196,6 @@ export class Pieces {
     text.write("[");
     text.write("]", end);
     return text.subarray(0, end + 1);
-  }
-
-  /** Joining the parts once copies each byte once, however deeply it is nested. */
-  #addParts(branch: JsonBranch, parts: string[]): void {
-    parts.push(branch.isArray ? "[" : "{");
-    let run: string[] = [];
-    for (const { name, content } of this.childrenOf(branch)) {
-      const label = branch.isArray ? "" : `"${name}":`;
-      const inner = branchOf(content);
-      run.push(inner === null ? label + content : label);
-      if (inner === null) continue;
-      parts.push(run.join(","));
-      this.#addParts(inner, parts);
-      run = [""];
-    }
-    parts.push(run.join(","), branch.isArray ? "]" : "}");
   }
 
   /** @param entry The new value, or null to delete the key. */
@@ -257,17 +247,22 @@ export class Pieces {
     const changes = this.#changes;
     // New branches have the highest IDs, so in key order their pieces can be appended.
     const isBulk = changes.length >= BULK_CHANGES;
-    if (isBulk) changes.sort(([left], [right]) => (left < right ? -1 : Number(left > right)));
+    if (isBulk) changes.sort((a, b) => (a[0] < b[0] ? -1 : Number(a[0] > b[0])));
     let greatest = isBulk && map.last() ? map.keyFrom(0) : "";
-    for (const [key, entry] of changes) {
-      if (entry === null) {
-        if (map.seek(key)) map.remove();
+    const added: (readonly [string, string])[] = [];
+    for (const change of changes) {
+      const [key, entry] = change;
+      if (isBulk && entry !== null && key > greatest) {
+        added.push(change as readonly [string, string]);
+        greatest = key;
         continue;
       }
-      if (isBulk && key > greatest && map.count > 0) map.append(key, entry);
-      else map.put(key, entry);
-      if (key > greatest) greatest = key;
+      // A key can be changed twice, and the later change must prevail.
+      if (added.length > 0) map.appendAll(added.splice(0));
+      if (entry !== null) map.put(key, entry);
+      else if (map.seek(key)) map.remove();
     }
+    map.appendAll(added);
   }
 
   #entry(): string {

@@ -258,11 +258,8 @@ function indexOf(call: JsonCall): JsonCommandReply {
     const array = slot.container!;
     const { size } = array;
     const end = stop > 0 ? Math.min(stop, size) : size + stop;
-    for (
-      let at = Math.max(0, start < 0 ? size + start : Math.min(start, size - 1));
-      at < end;
-      at++
-    ) {
+    const first = Math.max(0, start < 0 ? size + start : Math.min(start, size - 1));
+    for (let at = first; at < end; at++) {
       const element = array.at(at)!;
       call.budget.scan(element.content.length);
       if (element.type === wanted && areEqual(element.text(), text, call.budget)) return at;

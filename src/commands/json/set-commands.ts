@@ -165,10 +165,8 @@ function set(call: JsonCall): JsonCommandReply {
   if (args.count > 4 && condition === undefined) throw new JsonCommandError(SYNTAX_ERROR);
   const document = call.open();
   const [path, value] = [call.path(2), call.value(3)];
-  return call.store(
-    document,
-    put(findTarget(document, path, condition ?? null), value) ? OK : null,
-  );
+  const target = findTarget(document, path, condition ?? null);
+  return call.store(document, put(target, value) ? OK : null);
 }
 
 /** A key of JSON.MSET, with the index of the first argument that names it. */

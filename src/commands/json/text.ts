@@ -19,21 +19,21 @@ export const Char = {
   closeObject: 0x7d,
 } as const;
 
-const TYPES_BY_START: Readonly<Record<string, JsonType>> = {
-  "{": "object",
-  "[": "array",
-  '"': "string",
-  t: "boolean",
-  f: "boolean",
-  n: "null",
-};
-const FRACTION_OR_EXPONENT = /[.eE]/;
 /** At most 4,096 numbers. This decides how replicas store a value, so it must not change. */
 const VECTOR = /^\[(?:[-+.\deE]{1,32},){0,4095}[-+.\deE]{1,32}\]$/;
 
 /** Returns the type of a value, given its compact JSON text. */
 export function typeOfText(text: string): JsonType {
-  return TYPES_BY_START[text[0]!] ?? (FRACTION_OR_EXPONENT.test(text) ? "number" : "integer");
+  const first = text[0];
+  if (first === '"') return "string";
+  if (first === "{") return "object";
+  if (first === "[") return "array";
+  if (first === "t" || first === "f") return "boolean";
+  if (first === "n") return "null";
+  // Only a fraction or an exponent has other characters than digits after the first one.
+  for (let at = 1; at < text.length; at++)
+    if ((text.charCodeAt(at) - 0x30) >>> 0 > 9) return "number";
+  return "integer";
 }
 
 /** Whether a type is `integer` or `number`. */
@@ -69,7 +69,7 @@ export function escaped(bytes: string): string {
 }
 
 /** Returns the offset after the string whose opening quote is at `from`. */
-function endOfString(text: string, from: number): number {
+export function endOfString(text: string, from: number): number {
   let at = from + 1;
   for (let code = text.charCodeAt(at); code !== Char.quote; code = text.charCodeAt(at)) {
     at += code === Char.backslash ? 2 : 1;
@@ -99,6 +99,17 @@ export function eachChild(
   budget: JsonBudget,
   visit: (child: string, name: string) => void,
 ): void {
+  eachChildRange(text, budget, (at, from, end) =>
+    visit(text.slice(from, end), from === at ? "" : text.slice(at + 1, from - 2)),
+  );
+}
+
+/** Like {@link eachChild}, with the offsets of a child's start, its value and its end. */
+export function eachChildRange(
+  text: string,
+  budget: JsonBudget,
+  visit: (at: number, from: number, end: number) => void,
+): void {
   budget.scan(text.length);
   const isObject = text.charCodeAt(0) === Char.openObject;
   for (let at = 1, count = 1; at < text.length - 1; count++) {
@@ -106,9 +117,8 @@ export function eachChild(
     budget.spend(1);
     const from = isObject ? endOfString(text, at) + 1 : at;
     const end = endOfValue(text, from);
-    const name = isObject ? text.slice(at + 1, from - 2) : "";
-    budget.chargeHash(name);
-    visit(text.slice(from, end), name);
+    if (isObject) budget.chargeHash(from - at - 3);
+    visit(at, from, end);
     at = end + 1;
   }
 }

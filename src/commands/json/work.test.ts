@@ -53,3 +53,16 @@ it("compiles a pattern once for all values that use it", () => {
   const tester = start(list(500, (at) => ({ text: "b", pattern: `${at % 2}a{100}` })));
   expect(tester.run("json.get", "k", "$[?(@.text =~ @.pattern)]")).toBe("[]");
 });
+
+// These figures must not change, because they decide which writes a replica rejects.
+it.each<[string, unknown, number]>([
+  ["nested arrays", list(30, (at) => list(at * 9, () => "a,]")), 14774],
+  ["members in any order", [names, { z: names, a: "x".repeat(3000), m: 1 }], 2538],
+])("divides %s into pieces for a fixed amount of work", (_, document, work) => {
+  const tester = start(null);
+  tester.context.workMax = Infinity;
+  tester.context.work = 0;
+  tester.run("json.set", "k", "$", JSON.stringify(document));
+  expect(tester.context.work).toBe(work);
+  expect(tester.run("json.get", "k")).toBe(JSON.stringify(document));
+});

@@ -126,7 +126,9 @@ function randomkey(context: CommandContext, _args: Args, reply: ReplyWriter): vo
   const keyspace = context.keyspace;
   const random1 = context.random32();
   const random2 = context.random32();
-  const ref = keyspace.randomKey(context.database, random1, random2);
+  // A log entry must give the same result in every release.
+  const isFair = context.index === 0;
+  const ref = keyspace.randomKey(context.database, random1, random2, isFair);
   if (ref === 0) reply.nil();
   else replyKey(keyspace, ref, reply);
 }

@@ -1,6 +1,7 @@
 // Tests the commands on keys of any type and on whole databases against the replies of
 // redis-server.
 import { beforeEach, describe, expect, test } from "vitest";
+import { dataCommands } from "../table.ts";
 import { RecordType } from "../../storage/keyspace.ts";
 import { CommandTester } from "../testing/command-tester.ts";
 import { type CommandCase, runLines, SYNTAX, NOT_INTEGER } from "../testing/run-lines.ts";
@@ -323,5 +324,18 @@ describe("FLUSHDB, FLUSHALL, DBSIZE, RANDOMKEY", () => {
     const seen = new Set<string>();
     for (let draw = 0; draw < 300; draw++) seen.add(tester.run("randomkey") as string);
     expect([...seen].sort()).toEqual(keys.sort());
+  });
+
+  test.each([
+    ["in adjacent slots", ["{06S}", "{Qi}"]],
+    ["that mostly share a hash tag", ["alone", ...Array.from("abcdefg", (name) => `{t}${name}`)]],
+    ["of a larger database", Array.from({ length: 40 }, (_, at) => `key:${at}`)],
+  ])("RANDOMKEY outside the log gives similar chances to keys %s", (_, keys) => {
+    for (const key of keys) tester.run("set", key, 1);
+    tester.context.index = 0;
+    const command = dataCommands.find(({ name }) => name === "randomkey")!;
+    const draws = Array.from({ length: 200 * keys.length }, () => tester.applyHere(command, []));
+    const counts = keys.map((key) => draws.filter((drawn) => drawn === key).length);
+    expect(Math.min(...counts)).toBeGreaterThan(100);
   });
 });

@@ -91,9 +91,9 @@ class KeyWalk {
 
   readonly #visit = (ref: Ref): boolean => {
     const keyspace = this.#keyspace!;
-    if (this.#passes(ref, keyspace, this.#args!)) this.#add(ref);
-    const isCompared = this.patternIndex !== 0;
-    this.budget -= isCompared ? matchCostOf(keyspace.keyLengthOf(ref)) : 1;
+    const length = this.patternIndex === 0 ? 0 : keyspace.keyLengthOf(ref);
+    if (this.#passes(ref, length, keyspace, this.#args!)) this.#add(ref);
+    this.budget -= matchCostOf(length);
     return this.budget > 0;
   };
 
@@ -135,17 +135,12 @@ class KeyWalk {
     if (this.refs.length > REFS_KEPT_MAX) this.refs = new Uint32Array(64);
   }
 
-  #passes(ref: Ref, keyspace: Keyspace, args: Args): boolean {
+  #passes(ref: Ref, length: number, keyspace: Keyspace, args: Args): boolean {
     if (this.type !== ANY_TYPE && keyspace.typeOf(ref) !== this.type) return false;
     if (this.patternIndex === 0) return true;
-    return globMatches(
-      args.bytes,
-      args.offset(this.patternIndex),
-      args.length(this.patternIndex),
-      keyspace.bytesOf(ref),
-      keyspace.keyOffsetOf(ref),
-      keyspace.keyLengthOf(ref),
-    );
+    const [at, size] = [args.offset(this.patternIndex), args.length(this.patternIndex)];
+    const keyAt = keyspace.keyOffsetOf(ref);
+    return globMatches(args.bytes, at, size, keyspace.bytesOf(ref), keyAt, length);
   }
 
   #add(ref: Ref): void {
@@ -194,7 +189,7 @@ function beginScan(args: Args, allowsWithType = true): string | undefined {
 
 /** A long key counts as several keys, because the pattern is compared with each of its bytes. */
 function matchCostOf(keyLength: number): number {
-  return Math.ceil((keyLength + 1) / KEY_BYTES);
+  return ((keyLength / KEY_BYTES) | 0) + 1;
 }
 
 /** Returns the budget of a `SCAN` call and what a key costs of it, or an error message. */
@@ -297,9 +292,11 @@ function parseScanOptions(args: Args, allowsWithType: boolean): string | undefin
   return undefined;
 }
 
+const TYPE_KEYWORDS: readonly string[] = TYPE_NAMES.map((name) => name.toUpperCase());
+
 function typeArgument(args: Args, index: number): number {
-  for (let type = 1; type < TYPE_NAMES.length; type++) {
-    if (args.is(index, TYPE_NAMES[type]!.toUpperCase())) return type;
+  for (let type = 1; type < TYPE_KEYWORDS.length; type++) {
+    if (args.is(index, TYPE_KEYWORDS[type]!)) return type;
   }
   return -1;
 }
@@ -328,18 +325,19 @@ function signedCursor(text: string): number {
 export function parseCursor(args: Args, index: number): number {
   const offset = args.offset(index);
   // As in Redis, a zero byte ends the number.
-  const end = args.bytesAt(index).indexOf(0);
-  const length = end === -1 ? args.length(index) : end;
+  let length = 0;
+  while (length < args.length(index) && args.bytes[offset + length] !== 0) length++;
   if (length > 1 && SIGNS.has(args.bytes[offset]!)) {
     return signedCursor(args.text(index).slice(0, length));
   }
   if (length > CURSOR_BYTES_MAX) return NaN;
+  let value = 0;
   for (let at = offset; at < offset + length; at++) {
     const byte = args.bytes[at]!;
     if (byte < 0x30 || byte > 0x39) return NaN;
+    value = value * 10 + (byte - 0x30);
   }
-  const text = args.text(index).slice(0, length);
-  if (length <= SAFE_DIGITS) return Number(text);
-  const exact = BigInt(text);
+  if (length <= SAFE_DIGITS) return value;
+  const exact = BigInt(args.text(index).slice(0, length));
   return exact > UINT64_MAX ? NaN : Number(exact);
 }

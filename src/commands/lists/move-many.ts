@@ -173,7 +173,7 @@ function moveMany(context: CommandContext, args: Args, move: ListMove, reply: Re
   const isReversed = move.isBulk && from === to;
   for (let done = 0; done < count; done++) {
     const place = isReversed ? count - 1 - done : done;
-    push(target, to, popped.bytes, popped.view, popped.offsetOf(place), popped.lengthOf(place));
+    push(target, to, popped.bytes, popped.view, popped.offset(place), popped.length(place));
   }
   popped.clear();
   // Within one list, push before removing, so that the key is never deleted and keeps its TTL.

@@ -75,16 +75,22 @@ export function seekEndElement(list: ListValue, end: ListEnd): boolean {
 
 /** Removes `count` elements from one end and replies with each. The list must contain that many. */
 export function popElements(
+  { keyspace }: CommandContext,
   list: ListValue,
   end: ListEnd,
   count: number,
   reply: ReplyWriter,
 ): void {
+  // The memory that the disk engine charges depends on the moments at which leaves are merged.
+  const together = count > 1 && keyspace.disk === null;
   for (let left = count; left > 0; left--) {
-    seekEndElement(list, end);
+    if (!together || left === count) seekEndElement(list, end);
+    else if (end === "left") list.next();
+    else list.previous();
     replyElement(list, reply);
-    list.remove();
+    if (!together) list.remove();
   }
+  if (together) list.removeRange(end === "left" ? 0 : list.count - count, count);
 }
 
 /** Replies with the current element. */

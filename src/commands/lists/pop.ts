@@ -107,7 +107,7 @@ function pop(
   const taken = Math.min(count, list.count);
   expectWork(context, taken);
   if (isCounted) reply.array(taken);
-  popElements(list, end, taken, reply);
+  popElements(context, list, end, taken, reply);
   context.events?.modified(1);
 }
 
@@ -117,7 +117,7 @@ function popFirst(end: ListEnd): DataCommand["apply"] {
     if (list === undefined) return;
     reply.array(2);
     reply.bulk(args.bytes, args.view, args.offset(index), args.length(index));
-    popElements(list, end, 1, reply);
+    popElements(context, list, end, 1, reply);
   });
 }
 
@@ -145,7 +145,7 @@ const forms = multiPopVariants(
     reply.bulk(args.bytes, args.view, args.offset(index), args.length(index));
     reply.array(count);
     expectWork(context, count);
-    popElements(list, request.isSecond ? "right" : "left", count, reply);
+    popElements(context, list, request.isSecond ? "right" : "left", count, reply);
   },
 );
 

@@ -74,8 +74,10 @@ function pushAll(
     reply.integer(0);
     return;
   }
-  for (let index = 2; index < args.count; index++) {
-    push(list, end, args.bytes, args.view, args.offset(index), args.length(index));
+  if (end === "right" && args.count > 3) list.pushAll(args, 2);
+  else {
+    for (let index = 2; index < args.count; index++)
+      push(list, end, args.bytes, args.view, args.offset(index), args.length(index));
   }
   reply.integer(list.count);
   context.events?.modified(1);

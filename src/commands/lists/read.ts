@@ -87,7 +87,11 @@ function lrange(context: CommandContext, args: Args, reply: ReplyWriter): void {
   const from = rangeStart(start, list.count);
   const length = Math.max(0, rangeTo(stop, list.count) - from + 1);
   reply.array(length);
-  replyElements(list, from, length, reply);
+  for (let left = length; left > 0; left--) {
+    if (left === length) list.seekIndex(from);
+    else list.next();
+    replyElement(list, reply);
+  }
 }
 
 /**
@@ -100,14 +104,4 @@ function rangeOf({ count }: ListValue, args: Args): ElementRange<ListValue> | nu
   const first = rangeStart(start, count);
   const length = Math.max(0, rangeTo(stop, count) - first + 1);
   return { first, count: length, isBackward: false, shape: ELEMENTS };
-}
-
-function replyElements(list: ListValue, from: number, length: number, reply: ReplyWriter): void {
-  if (length === 0) return;
-  list.seekIndex(from);
-  replyElement(list, reply);
-  for (let left = length - 1; left > 0; left--) {
-    list.next();
-    replyElement(list, reply);
-  }
 }

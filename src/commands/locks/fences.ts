@@ -43,13 +43,30 @@ export interface SlotFences {
   readonly marks?: Uint8Array;
 }
 
-function nameOf(slot: number): Uint8Array {
-  return Buffer.from(`fence:${slot}`);
+interface Name {
+  readonly bytes: Uint8Array;
+  readonly view: DataView;
 }
 
-/** Names the highest tokens that a recovery has revoked, which also have the form `SlotFences`. */
-function revokedNameOf(slot: number): Uint8Array {
-  return Buffer.from(`revoked:${slot}`);
+/** A slot's record of issued tokens, or of the highest ones that a recovery has revoked. */
+type RecordKind = "fence" | "revoked";
+
+interface SlotNames extends Readonly<Record<RecordKind | "pointer", Name>> {
+  readonly slot: number;
+}
+
+/** A lock command uses the names of its slot many times, so the latest ones are kept. */
+let latest: SlotNames | null = null;
+
+function namesOf(slot: number): SlotNames {
+  if (latest?.slot === slot) return latest;
+  const [fence, revoked] = [Buffer.from(`fence:${slot}`), Buffer.from(`revoked:${slot}`)];
+  const pointer = nameOf(pointerOf(slot, fence));
+  return (latest = { slot, fence: nameOf(fence), revoked: nameOf(revoked), pointer });
+}
+
+function nameOf(bytes: Uint8Array): Name {
+  return { bytes, view: viewOf(bytes) };
 }
 
 /**
@@ -57,7 +74,7 @@ function revokedNameOf(slot: number): Uint8Array {
  * transaction that names this key receives the token with it. Clients never write the key.
  */
 export function fenceKeyOf(slot: number): Uint8Array {
-  return pointerOf(slot, nameOf(slot));
+  return namesOf(slot).pointer.bytes;
 }
 
 /**
@@ -67,10 +84,8 @@ export function fenceKeyOf(slot: number): Uint8Array {
 export function systemNamesFor(key: Uint8Array): Uint8Array[] {
   if (key.length <= TAG_BYTES + PREFIX.length) return [];
   if (!equalBytes(key, TAG_BYTES, PREFIX, 0, PREFIX.length)) return [];
-  const slot = slotOfKey(key);
-  return Buffer.compare(key, fenceKeyOf(slot)) === 0
-    ? [nameOf(slot), key, revokedNameOf(slot)]
-    : [];
+  const { fence, revoked, pointer } = namesOf(slotOfKey(key));
+  return Buffer.compare(key, pointer.bytes) === 0 ? [fence.bytes, key, revoked.bytes] : [];
 }
 
 /** Reads the tokens of a slot. The result is valid until the keyspace changes. */
@@ -82,7 +97,7 @@ export function readFences(context: CommandContext, slot: number): SlotFences {
 /** Like {@link readFences}, outside of a command. */
 export function issuedFences(keyspace: Keyspace, slot: number): SlotFences {
   if (injectedBugs.fencingTokenFromClockOnly) return { last: 0, ahead: [] };
-  return readRecord(keyspace, nameOf(slot));
+  return readRecord(keyspace, namesOf(slot).fence);
 }
 
 /** Returns the token up to which a recovery has revoked those of the lock `key`, or 0. */
@@ -90,7 +105,7 @@ export function revokedFenceOf(context: CommandContext, key: Uint8Array): number
   if (!commandSupports(context, "revokedLocks")) return 0;
   const slot = slotOfKey(key);
   requireFetched(context, slot);
-  return lastFenceOf(readRecord(context.keyspace, revokedNameOf(slot)), key);
+  return lastFenceOf(readRecord(context.keyspace, namesOf(slot).revoked), key);
 }
 
 /**
@@ -105,13 +120,12 @@ export function revokeFence(
 ): void {
   const slot = slotOfKey(key);
   const isShared = fence <= Math.max(nowMs, issuedFences(keyspace, slot).last);
-  const name = revokedNameOf(slot);
-  const before = readRecord(keyspace, name);
+  const before = readRecord(keyspace, namesOf(slot).revoked);
   if (fence <= lastFenceOf(before, key)) return;
   const last = isShared ? fence : before.last;
   const others = before.ahead.filter((lock) => Buffer.compare(lock.key, key) !== 0);
   const ahead = [...others, { key, fence }].filter((lock) => lock.fence > last);
-  writeFences({ keyspace }, slot, { last, ahead }, name);
+  writeFences({ keyspace }, slot, { last, ahead }, "revoked");
 }
 
 /**
@@ -119,12 +133,12 @@ export function revokeFence(
  * slot's placeholder is not among them, this lookup makes the script start over with it.
  */
 function requireFetched({ keyspace, database }: CommandContext, slot: number): void {
-  const key = fenceKeyOf(slot);
-  keyspace.peek(database, viewOf(key), 0, key.length);
+  const { bytes, view } = namesOf(slot).pointer;
+  keyspace.peek(database, view, 0, bytes.length);
 }
 
-function readRecord(keyspace: Keyspace, name: Uint8Array): SlotFences {
-  const ref = keyspace.peek(SYSTEM_DATABASE, viewOf(name), 0, name.length);
+function readRecord(keyspace: Keyspace, name: Name): SlotFences {
+  const ref = keyspace.peek(SYSTEM_DATABASE, name.view, 0, name.bytes.length);
   const ahead: LockAhead[] = [];
   if (ref === 0) return { last: 0, ahead };
   const [bytes, view] = [keyspace.bytesOf(ref), keyspace.viewOf(ref)];
@@ -179,7 +193,7 @@ export function skipLostFences(
   const clock = fenceOfClock(stateMs, nowMs);
   const gap = Math.max(Math.ceil(nowMs - stateMs), FENCE_AHEAD_MS) * FENCES_PER_MS;
   const skipped = (fence: number): number => (fence > clock ? fence + gap : fence);
-  const before = readFences(context, slot);
+  const before = issuedFences(context.keyspace, slot);
   if (before.last <= clock && before.ahead.every(({ fence }) => fence <= clock)) return;
   const ahead = before.ahead.map(({ key, fence }) => ({ key, fence: skipped(fence) }));
   writeFences(context, slot, withLast({ ...before, ahead }, skipped(before.last)));
@@ -213,7 +227,7 @@ export function writeFences(
   { keyspace }: Pick<CommandContext, "keyspace">,
   slot: number,
   fences: SlotFences,
-  name: Uint8Array = nameOf(slot),
+  kind: RecordKind = "fence",
 ): void {
   const { marks } = fences;
   const marksBytes = marks === undefined ? 0 : FENCE_BYTES + marks.length;
@@ -226,7 +240,8 @@ export function writeFences(
   }
   if (marks !== undefined) value.set(marks, value.writeDoubleLE(0, end));
   end += marksBytes;
-  const [view, valueView, { length }] = [viewOf(name), viewOf(value), name];
+  const { bytes: name, view } = namesOf(slot)[kind];
+  const [valueView, { length }] = [viewOf(value), name];
   keyspace.putString(SYSTEM_DATABASE, name, view, 0, length, value, valueView, 0, end, NO_EXPIRY);
   putPointer(keyspace, pointerOf(slot, name), NO_EXPIRY);
 }

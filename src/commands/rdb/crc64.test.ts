@@ -12,3 +12,10 @@ test.each([
   const digits = [high, low].map((half) => (half >>> 0).toString(16).padStart(8, "0"));
   expect(digits.join("")).toBe(expected);
 });
+
+test("gives the same checksum for any division of the input", () => {
+  const bytes = Uint8Array.from({ length: 100 }, (_, at) => at * 167 + 13).subarray(3);
+  const byByte = bytes.reduce((sum, _, at) => crc64(bytes, at, 1, sum), crc64(bytes, 0, 0));
+  for (let at = 0; at <= bytes.length; at++)
+    expect(crc64(bytes, at, bytes.length - at, crc64(bytes, 0, at))).toEqual(byByte);
+});

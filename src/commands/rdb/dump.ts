@@ -1,5 +1,6 @@
 // The DUMP command, which serializes a value in the RDB format that RESTORE accepts in Kvorum and
 // in Redis.
+import { limits } from "../../base/limits/limits.ts";
 import { NO_EXPIRY, RecordType, type Ref } from "../../storage/keyspace.ts";
 import type { HashValue, SetValue, SortedSetValue } from "../../storage/values.ts";
 import type { Args } from "../../resp/args.ts";
@@ -11,7 +12,7 @@ import { SYNTAX_ERROR, TOO_LONG } from "../errors.ts";
 import { Int64 } from "../streams/int64.ts";
 import { withDelayed } from "./delayed-payload.ts";
 import { writeJson } from "./json-payload.ts";
-import { isAmbiguousString, listpackEntryBytes } from "./listpack-writer.ts";
+import { ENTRY_OVERHEAD_MAX, isAmbiguousString, listpackEntryBytes } from "./listpack-writer.ts";
 import { PayloadWriter, runAllSteps, type WriteSteps } from "./payload-writer.ts";
 import {
   type DumpTarget,
@@ -27,6 +28,8 @@ import { writeStream } from "./stream-writer.ts";
 
 /** The maximum bytes of elements in one listpack node of a list. */
 const NODE_BYTES_MAX = 8192;
+/** The buffer that every DUMP reuses. */
+const payload = new PayloadWriter();
 
 export const dumpCommand: DataCommand = defineCommand("generic", {
   name: "dump",
@@ -62,7 +65,9 @@ function dump(context: CommandContext, args: Args, reply: ReplyWriter): void {
     reply.nil();
     return;
   }
-  const out = new PayloadWriter();
+  const out = payload;
+  // A command that was interrupted to wait for a page has left bytes in the buffer.
+  out.clear(limits.stringBytesMax);
   out.end(
     target === "any"
       ? writeLossless(context, args, ref, out)
@@ -70,6 +75,7 @@ function dump(context: CommandContext, args: Args, reply: ReplyWriter): void {
   );
   if (out.isFull) reply.error(TOO_LONG);
   else reply.bulk(out.bytes, out.view, 0, out.byteCount);
+  out.clear(0);
 }
 
 /** Like {@link writeRdbValue}, but includes the delayed stream entries that only Kvorum has. */
@@ -120,14 +126,9 @@ export function* rdbValueSteps(
       yield* writeMembers(openValue(keyspace.sortedSets, context, args, 1, ref), out, target);
       break;
     default: {
-      const bytes = keyspace.bytesOf(ref);
+      const [bytes, view] = [keyspace.bytesOf(ref), keyspace.viewOf(ref)];
       out.byte(RdbType.string);
-      out.string(
-        bytes,
-        keyspace.viewOf(ref),
-        keyspace.valueOffsetOf(ref),
-        keyspace.valueLengthOf(ref),
-      );
+      out.string(bytes, view, keyspace.valueOffsetOf(ref), keyspace.valueLengthOf(ref));
     }
   }
   return RDB_VERSION_WRITTEN;
@@ -140,8 +141,9 @@ function* writeList(context: CommandContext, args: Args, ref: Ref, out: PayloadW
   let [nodes, isPacking] = [0, false];
   for (let more = list.first(); more && !out.isFull; more = list.next()) {
     const { bytes, elementLength, elementOffset, view } = list;
-    const size = listpackEntryBytes(bytes, elementOffset, elementLength);
-    if (!isPacking || out.packBytes + size > NODE_BYTES_MAX) {
+    const left = isPacking ? NODE_BYTES_MAX - out.packBytes : 0;
+    const mayEnd = elementLength + ENTRY_OVERHEAD_MAX > left;
+    if (mayEnd && listpackEntryBytes(bytes, elementOffset, elementLength) > left) {
       if (isPacking) out.endPack();
       // All releases of Redis read a plain node, but they disagree on a listpack with this string.
       isPacking = !isAmbiguousString(elementLength);
@@ -151,7 +153,8 @@ function* writeList(context: CommandContext, args: Args, ref: Ref, out: PayloadW
     }
     if (isPacking) out.packed(bytes, view, elementOffset, elementLength);
     else out.string(bytes, view, elementOffset, elementLength);
-    if (out.endsStep(elementLength)) yield;
+    const skipped = isPacking ? out.packShortStrings(list.entryCursor, NODE_BYTES_MAX) : 0;
+    if (out.endsStep(elementLength + skipped)) yield;
   }
   if (isPacking) out.endPack();
   out.setLateCount(nodesAt, nodes);
@@ -191,36 +194,22 @@ function* writeHash(hash: HashValue, out: PayloadWriter, target: DumpTarget): Wr
     if (out.endsStep(hash.fieldLength + hash.valueLength)) yield;
   }
   const hasTimes = first !== Infinity && target !== "redis7";
-  if (hasTimes && target === "valkey9") {
-    yield* writeForValkey(hash, out);
-    return RDB_VERSION_VALKEY;
-  }
-  out.byte(hasTimes ? RdbHashType.timed : RdbHashType.plain);
-  if (hasTimes) out.milliseconds(first);
+  const isForValkey = hasTimes && target === "valkey9";
+  const hasOffsets = hasTimes && !isForValkey;
+  if (isForValkey) out.byte(RdbHashType.timedOfValkey);
+  else out.byte(hasTimes ? RdbHashType.timed : RdbHashType.plain);
+  if (hasOffsets) out.milliseconds(first);
   out.count(hash.count);
   for (let more = hash.first(); more && !out.isFull; more = hash.next()) {
-    if (hasTimes) {
+    if (hasOffsets) {
       // The offset from the earliest expiration time, plus 1 because 0 means no expiration.
       distance.setNumber(hash.expireAt === NO_EXPIRY ? 0 : hash.expireAt - first + 1);
       out.integer(distance);
     }
-    writeField(hash, out);
+    out.string(hash.bytes, hash.view, hash.fieldOffset, hash.fieldLength);
+    out.string(hash.bytes, hash.view, hash.valueOffset, hash.valueLength);
+    if (isForValkey) out.milliseconds(hash.expireAt === NO_EXPIRY ? -1 : hash.expireAt);
     if (out.endsStep(hash.fieldLength + hash.valueLength)) yield;
   }
-  return RDB_VERSION_WRITTEN;
-}
-
-function* writeForValkey(hash: HashValue, out: PayloadWriter): WriteSteps {
-  out.byte(RdbHashType.timedOfValkey);
-  out.count(hash.count);
-  for (let more = hash.first(); more && !out.isFull; more = hash.next()) {
-    writeField(hash, out);
-    out.milliseconds(hash.expireAt === NO_EXPIRY ? -1 : hash.expireAt);
-    if (out.endsStep(hash.fieldLength + hash.valueLength)) yield;
-  }
-}
-
-function writeField(hash: HashValue, out: PayloadWriter): void {
-  out.string(hash.bytes, hash.view, hash.fieldOffset, hash.fieldLength);
-  out.string(hash.bytes, hash.view, hash.valueOffset, hash.valueLength);
+  return isForValkey ? RDB_VERSION_VALKEY : RDB_VERSION_WRITTEN;
 }

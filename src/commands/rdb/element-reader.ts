@@ -22,6 +22,12 @@ const TEXT_NOT_A_NUMBER = 253;
 const EXPIRY_MAX: number = 2 ** 48 - 1;
 
 const UNKNOWN: RdbEncoding = { record: RecordType.none, packing: null };
+const READERS = {
+  listpack: ListpackReader,
+  ziplist: ZiplistReader,
+  intset: IntsetReader,
+  zipmap: ZipmapReader,
+};
 
 /**
  * Iterates over the elements of a value. Reading never throws, and keeps only the decompressed
@@ -40,6 +46,8 @@ export class ElementReader {
   /** The value of the current hash field. */
   readonly value: ByteRange = new ByteRange();
   score = 0;
+  /** The number of elements read so far. */
+  count = 0;
   /** The expiration time of the current field or member in Unix ms, or `NO_EXPIRY`. */
   expireAt: number = NO_EXPIRY;
   /** The earliest expiration time of all fields, in encodings with relative times. */
@@ -47,7 +55,6 @@ export class ElementReader {
   readonly #time = new ByteRange();
   #form: RdbEncoding = UNKNOWN;
   readonly #rdb = new RdbReader();
-  readonly #packings: Readonly<Record<NonNullable<RdbEncoding["packing"]>, PackedStringReader>>;
   readonly #semantics: number;
   /**
    * The field names of a template hash (Redis 8.10), which precede all its values. Otherwise null.
@@ -59,17 +66,10 @@ export class ElementReader {
   readonly #node = new ByteRange();
   /** The number of strings or packed strings that remain to be read. */
   #stringsLeft = 0;
-  #count = 0;
   #isCorrupt = false;
 
   constructor(semantics: number = LATEST_SEMANTICS) {
     this.#semantics = semantics;
-    this.#packings = {
-      listpack: new ListpackReader(semantics),
-      ziplist: new ZiplistReader(),
-      intset: new IntsetReader(),
-      zipmap: new ZipmapReader(),
-    };
   }
 
   /**
@@ -86,11 +86,11 @@ export class ElementReader {
     this.#isCorrupt =
       form === undefined || (isTemplate && !entrySupports(this.#semantics, "redis8"));
     this.#isInPackedString = false;
-    this.#count = 0;
+    this.count = 0;
     this.expireAt = NO_EXPIRY;
     const { expiry, packing, nodes, record } = this.#form;
     this.#firstExpiry = expiry === "relative" ? rdb.milliseconds() : 0;
-    this.#packed = packing === null ? null : this.#packings[packing];
+    this.#packed = packing === null ? null : new READERS[packing](this.#semantics);
     this.#names = isTemplate ? new TemplateNames(rdb, new ByteRange()) : null;
     if (isTemplate) {
       // The names determine the number of values. A listpack starts with an ID that is unused here.
@@ -125,11 +125,11 @@ export class ElementReader {
     if (isExpiryFirst && this.#stringsLeft > 0) this.#readExpiry(expiry);
     if (!this.#nextName()) {
       // A value must have at least one element, and no bytes may follow it.
-      if (this.#count === 0 || this.#rdb.remaining > 0) this.#isCorrupt = true;
+      if (this.count === 0 || this.#rdb.remaining > 0) this.#isCorrupt = true;
       return false;
     }
-    this.#count++;
-    if (this.#count > COUNT_MAX) this.#isCorrupt = true;
+    this.count++;
+    if (this.count > COUNT_MAX) this.#isCorrupt = true;
     const { record } = this.#form;
     if (record === RecordType.hash && !this.#nextString(this.value)) this.#isCorrupt = true;
     if (expiry === "behind") {
@@ -180,6 +180,10 @@ export class ElementReader {
   }
 
   #nextString(target: ByteRange): boolean {
+    return (this.#isInPackedString && this.#packed!.next(target)) || this.#nextRdbString(target);
+  }
+
+  #nextRdbString(target: ByteRange): boolean {
     const packed = this.#packed;
     while (!this.isCorrupt) {
       if (this.#isInPackedString && packed!.next(target)) return true;

@@ -31,7 +31,7 @@ const ENCODING_AT = JSON_HEAD.length - 2;
 
 /** Returns the RedisJSON encoding of a payload, or null if it is not a JSON document. */
 function encodingOf(payload: Uint8Array): number | null {
-  if (payload.length < JSON_HEAD.length) return null;
+  if (payload.length < JSON_HEAD.length || payload[0] !== JSON_HEAD[0]) return null;
   if (JSON_HEAD.compare(payload, 0, ENCODING_AT, 0, ENCODING_AT) !== 0) return null;
   const last = (payload[ENCODING_AT]! << 8) | payload[ENCODING_AT + 1]!;
   return (last ^ JSON_HEAD.readUint16BE(ENCODING_AT)) > ENCODING_MASK ? null : last & ENCODING_MASK;

@@ -44,10 +44,25 @@ export class ListpackReader extends PackedStringReader {
     return true;
   }
 
+  /** Reads the next element if it is a well-formed integer from 0 to 4095. Otherwise returns -1. */
+  nextSmallInteger(): number {
+    const { at, bytes } = this;
+    const first = bytes[at]!;
+    const size = first < 0x80 ? 1 : 2;
+    if (this.isCorrupt || at + size >= this.end || bytes[at + size] !== size) return -1;
+    if (size === 2 && first >>> 4 !== 0xc) return -1;
+    this.at = at + size + 1;
+    this.#readCount++;
+    return size === 1 ? first : ((first & 0xf) << 8) | bytes[at + 1]!;
+  }
+
   protected read(element: ByteRange): boolean {
     const size = this.#entryBytes(element);
     if (size === 0) return false;
     const from = this.at + size;
+    this.#readCount++;
+    this.at = from + 1;
+    if (size < 0x80) return from < this.end && this.bytes[from] === size;
     const isPadded = this.#acceptsPadding && isAmbiguousEntry(size) && this.bytes[from] === 0;
     const back = backLengthBytes(size) + (isPadded ? 1 : 0);
     if (back > this.end - from) return false;
@@ -59,7 +74,6 @@ export class ListpackReader extends PackedStringReader {
     }
     if (storedSize !== size) return false;
     this.at = from + back;
-    this.#readCount++;
     return true;
   }
 

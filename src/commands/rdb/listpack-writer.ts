@@ -2,7 +2,7 @@
 // string. Each entry ends with its own size (the back length), so that Redis can iterate backward.
 import { copyBytes } from "../../base/bytes.ts";
 import type { OperationBuffer } from "../internal/operation.ts";
-import { parseRoundedInteger } from "../integers.ts";
+import { parseInt64, parseRoundedInteger, parseSafeInteger } from "../integers.ts";
 
 /** The bytes before the elements (total size and count), and after them (the end tag). */
 export const LISTPACK_HEADER_BYTES = 6;
@@ -14,13 +14,9 @@ export const LISTPACK_COUNT_UNKNOWN = 0xffff;
 
 const INTEGER_DIGITS_MAX = 20;
 const INT64_BYTES = 9;
-/** Integer encodings: the entry size including the tag, the exclusive upper bound, and the tag. */
-const INTEGERS: readonly (readonly [bytes: number, end: number, tag: number])[] = [
-  [2, 2 ** 12, 0xc0],
-  [3, 2 ** 15, 0xf1],
-  [4, 2 ** 23, 0xf2],
-  [5, 2 ** 31, 0xf3],
-];
+/** The most bytes that an entry has besides those of its string. */
+export const ENTRY_OVERHEAD_MAX = 10;
+const NINE = 0x39;
 
 /**
  * Entry sizes whose back length has two incompatible forms. Redis before 8.8 pads it with a leading
@@ -48,7 +44,8 @@ export function padBackLength(out: OperationBuffer, length: number): void {
 
 /** Returns the encoded size of an element, including its back length. */
 export function listpackEntryBytes(bytes: Uint8Array, offset: number, length: number): number {
-  const size = integerBytes(integerOf(bytes, offset, length)) || headBytes(length) + length;
+  const size =
+    integerBytes(parseRoundedInteger(bytes, offset, length)) || headBytes(length) + length;
   return size + backLengthBytes(size);
 }
 
@@ -60,17 +57,36 @@ export function writeListpackEntry(
   offset: number,
   length: number,
 ): void {
-  const at = out.reserve(listpackEntryBytes(bytes, offset, length));
-  const value = integerOf(bytes, offset, length);
-  let size = integerBytes(value);
-  if (size > 0) {
-    writeInteger(out.view, at, size, value, bytes, offset, length);
-  } else {
-    size = headBytes(length) + length;
-    writeHead(out.view, at, length);
-    copyBytes(bytes, view, offset, out.bytes, out.view, at + size - length, length);
+  if (mayBeInteger(bytes, offset, length)) {
+    const value = parseSafeInteger(bytes, offset, length);
+    const exact = Number.isNaN(value) ? parseInt64(bytes, offset, length) : value;
+    if (exact !== undefined) return writeListpackInteger(out, exact);
   }
+  const at = out.reserve(ENTRY_OVERHEAD_MAX + length);
+  const size = headBytes(length) + length;
+  writeHead(out.view, at, length);
+  copyBytes(bytes, view, offset, out.bytes, out.view, at + size - length, length);
   out.length = at + size + writeBackLength(out.bytes, at + size, size);
+}
+
+/** Like {@link writeListpackEntry}, for a signed 64-bit integer. */
+export function writeListpackInteger(out: OperationBuffer, exact: number | bigint): void {
+  const value = Number(exact);
+  const size = integerBytes(value);
+  const at = out.reserve(ENTRY_OVERHEAD_MAX);
+  const { view } = out;
+  if (size === 1) view.setUint8(at, value);
+  else if (size === 2) view.setUint16(at, 0xc000 | (value & 0x1fff));
+  else if (size === INT64_BYTES) {
+    view.setUint8(at, 0xf4);
+    view.setBigInt64(at + 1, BigInt(exact), true);
+  } else {
+    // The tags 0xf1 to 0xf3 precede two to four bytes.
+    view.setUint8(at, 0xee + size);
+    view.setInt32(at + 1, value, true);
+  }
+  view.setUint8(at + size, size);
+  out.length = at + size + 1;
 }
 
 /** Returns the size of the back length for an entry of `entryBytes` bytes. */
@@ -82,6 +98,8 @@ export function backLengthBytes(entryBytes: number): number {
 
 /** Writes a back length with its lowest seven bits last, and returns its size. */
 export function writeBackLength(target: Uint8Array, at: number, entryBytes: number): number {
+  target[at] = entryBytes;
+  if (entryBytes < 0x80) return 1;
   const count = backLengthBytes(entryBytes);
   let rest = entryBytes;
   for (let index = at + count - 1; index >= at; index--) {
@@ -91,45 +109,17 @@ export function writeBackLength(target: Uint8Array, at: number, entryBytes: numb
   return count;
 }
 
-/** Returns NaN if the bytes are not an integer. Values beyond 2^53 are rounded. */
-function integerOf(bytes: Uint8Array, offset: number, length: number): number {
-  return length > INTEGER_DIGITS_MAX ? NaN : parseRoundedInteger(bytes, offset, length);
+export function mayBeInteger(bytes: Uint8Array, offset: number, length: number): boolean {
+  return length <= INTEGER_DIGITS_MAX && bytes[offset]! <= NINE;
 }
 
 /** Returns the encoded size of an integer including its tag, or 0 for NaN. */
-function integerBytes(value: number): number {
+export function integerBytes(value: number): number {
   if (Number.isNaN(value)) return 0;
   if (value >= 0 && value < 0x80) return 1;
-  for (const [size, end] of INTEGERS) if (value >= -end && value < end) return size;
-  return INT64_BYTES;
-}
-
-function writeInteger(
-  view: DataView,
-  at: number,
-  size: number,
-  value: number,
-  bytes: Uint8Array,
-  offset: number,
-  length: number,
-): void {
-  if (size === 1) {
-    view.setUint8(at, value);
-    return;
-  }
-  if (size === INT64_BYTES) {
-    view.setUint8(at, 0xf4);
-    const digits = Buffer.from(bytes.subarray(offset, offset + length)).toString("latin1");
-    view.setBigInt64(at + 1, BigInt(digits), true);
-    return;
-  }
-  const tag = INTEGERS.find(([each]) => each === size)![2];
-  if (size === 2) {
-    view.setUint16(at, (tag << 8) | (value & 0x1fff));
-    return;
-  }
-  view.setUint8(at, tag);
-  for (let index = 1; index < size; index++) view.setUint8(at + index, value >> (8 * index - 8));
+  const size = value < 0 ? -1 - value : value;
+  if (size < 2 ** 15) return size < 2 ** 12 ? 2 : 3;
+  return size < 2 ** 23 ? 4 : size < 2 ** 31 ? 5 : INT64_BYTES;
 }
 
 /** Returns the size of the tag and length prefix of a string. */

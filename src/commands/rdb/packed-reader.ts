@@ -1,13 +1,13 @@
 // The base class for readers of packed strings, which are RDB strings that encode several elements
 // (listpack, ziplist, zipmap, intset), and the reader for intsets.
-import type { ByteRange } from "./byte-range.ts";
+import { type ByteRange, NO_BYTES, NO_VIEW } from "./byte-range.ts";
 
 /** A reusable iterator over the elements of a packed string. It never reads out of bounds. */
 export abstract class PackedStringReader {
   /** True if the string is malformed. Iteration then stops. */
   isCorrupt = false;
-  protected bytes: Uint8Array = new Uint8Array(0);
-  protected view: DataView = new DataView(this.bytes.buffer);
+  protected bytes: Uint8Array = NO_BYTES;
+  protected view: DataView = NO_VIEW;
   protected start = 0;
   protected at = 0;
   protected end = 0;

@@ -1,19 +1,23 @@
 // Writes a value in Redis's RDB format, with the footer of a DUMP payload.
 import { limits } from "../../base/limits/limits.ts";
 import { copyBytes } from "../../base/bytes.ts";
+import type { EntryCursor } from "../../storage/collections/entry-cursor.ts";
 import { OperationBuffer } from "../internal/operation.ts";
 import type { Int64 } from "../streams/int64.ts";
 import type { StreamId } from "../streams/stream-id.ts";
-import { ByteRange } from "./byte-range.ts";
 import { crc64 } from "./crc64.ts";
 import {
+  ENTRY_OVERHEAD_MAX,
+  integerBytes,
   LISTPACK_COUNT_UNKNOWN,
   LISTPACK_END,
   LISTPACK_END_BYTES,
   LISTPACK_HEADER_BYTES,
   listpackEntryBytes,
+  mayBeInteger,
   padBackLength,
   writeListpackEntry,
+  writeListpackInteger,
 } from "./listpack-writer.ts";
 import { FOOTER_BYTES, LENGTH_14, LENGTH_32, LENGTH_64 } from "./rdb-format.ts";
 
@@ -64,7 +68,8 @@ export class PayloadWriter {
   #packAt = 0;
   #packCount = 0;
   #stepBytes = 0;
-  readonly #number = new ByteRange();
+  /** The buffer can be filled up to this length without growing, a flush or exceeding the limit. */
+  #freeEnd = 0;
 
   get bytes(): Uint8Array {
     return this.#out.bytes;
@@ -85,6 +90,7 @@ export class PayloadWriter {
   begin(sink: PayloadSink): void {
     this.#out.clear();
     this.#sink = sink;
+    this.#freeEnd = 0;
     this.hasFlushed = false;
   }
 
@@ -97,6 +103,7 @@ export class PayloadWriter {
   clear(bytesMax: number): void {
     this.#out.recycle();
     this.#bytesMax = bytesMax;
+    this.#freeEnd = 0;
     this.isFull = false;
   }
 
@@ -122,8 +129,8 @@ export class PayloadWriter {
     if (!this.#hasSpace(LATE_LENGTH_BYTES + length)) return;
     const out = this.#out;
     this.#putLength(length);
-    const at = this.#append(length);
-    copyBytes(bytes, view, offset, out.bytes, out.view, at, length);
+    copyBytes(bytes, view, offset, out.bytes, out.view, out.length, length);
+    out.length += length;
   }
 
   /** Appends bytes that are already RDB-encoded. */
@@ -153,7 +160,8 @@ export class PayloadWriter {
   milliseconds(value: number): void {
     if (!this.#hasSpace(8)) return;
     const at = this.#append(8);
-    this.#out.view.setBigInt64(at, BigInt(value), true);
+    this.#out.view.setUint32(at, value, true);
+    this.#out.view.setInt32(at + 4, Math.floor(value / 2 ** 32), true);
   }
 
   /** Appends a stream ID as 16 bytes, without a length prefix. */
@@ -192,10 +200,35 @@ export class PayloadWriter {
 
   /** Adds an element to the open listpack. */
   packed(bytes: Uint8Array, view: DataView, offset: number, length: number): void {
-    const size = listpackEntryBytes(bytes, offset, length);
-    if (!this.#hasSpace(LISTPACK_END_BYTES + size)) return;
+    const isRoomy = this.#isFree(LISTPACK_END_BYTES + ENTRY_OVERHEAD_MAX + length);
+    if (!isRoomy && !this.#hasSpace(LISTPACK_END_BYTES + listpackEntryBytes(bytes, offset, length)))
+      return;
     writeListpackEntry(this.#out, bytes, view, offset, length);
     this.#packCount++;
+  }
+
+  /**
+   * Adds the list elements that follow a cursor in its run, while they are short strings and the
+   * listpack stays within a size. Moves the cursor to the last one, and returns the bytes added.
+   */
+  packShortStrings(entries: EntryCursor, packBytesMax: number): number {
+    const [{ bytes, to }, out] = [entries, this.#out];
+    const [target, start] = [out.bytes, out.length];
+    const packEnd = this.#packAt + LISTPACK_HEADER_BYTES + packBytesMax;
+    const endMax = Math.min(packEnd, this.#freeEnd - LISTPACK_END_BYTES);
+    let [last, end, count] = [entries.at, start, 0];
+    for (let at = entries.next; at < to; count++) {
+      const length = bytes[at]!;
+      if (length >= 0x40 || end + length + 2 > endMax || mayBeInteger(bytes, at + 1, length)) break;
+      last = at++;
+      target[end++] = 0x80 | length;
+      for (const next = at + length; at < next;) target[end++] = bytes[at++]!;
+      target[end++] = length + 1;
+    }
+    entries.read(last);
+    this.#packCount += count;
+    out.length = end;
+    return end - start;
   }
 
   /** Converts the last packed string's back length to the form that Redis before 8.8 expects. */
@@ -205,9 +238,9 @@ export class PayloadWriter {
 
   /** Adds an integer to the open listpack. */
   packedInteger(value: number | bigint): void {
-    const number = this.#number;
-    number.setInteger(value);
-    this.packed(number.bytes, number.view, number.offset, number.length);
+    if (!this.#hasSpace(LISTPACK_END_BYTES + integerBytes(Number(value)) + 1)) return;
+    writeListpackInteger(this.#out, value);
+    this.#packCount++;
   }
 
   /** Overwrites the open listpack's first element. Both values must be integers from 0 to 127. */
@@ -251,13 +284,26 @@ export class PayloadWriter {
     out.clear();
   }
 
+  #isFree(byteCount: number): boolean {
+    return this.#out.length + byteCount <= this.#freeEnd;
+  }
+
   #hasSpace(byteCount: number): boolean {
-    if (this.#sink !== null) {
-      this.#flush();
-      return true;
-    }
+    return this.#isFree(byteCount) || this.#makeSpace(byteCount);
+  }
+
+  #makeSpace(byteCount: number): boolean {
+    const out = this.#out;
+    this.#flush();
+    this.#freeEnd = 0;
     this.isFull ||= byteCount > this.spaceLeft;
-    return !this.isFull;
+    if (this.isFull) return false;
+    out.reserve(byteCount);
+    this.#freeEnd = Math.min(
+      out.bytes.length,
+      this.#sink === null ? this.#bytesMax - FOOTER_BYTES : FLUSH_BYTES,
+    );
+    return true;
   }
 
   #putLongLength(at: number, value: number): void {
@@ -267,7 +313,7 @@ export class PayloadWriter {
 
   #putLength(value: number): void {
     const out = this.#out;
-    const at = out.reserve(LATE_LENGTH_BYTES);
+    const at = out.length;
     let size = 1;
     if (value < 1 << 6) out.bytes[at] = value;
     else if (value < 1 << 14) {

@@ -77,6 +77,7 @@ export const RdbStreamType = {
   /** Adds pending entries that were released to their group with XNACK. */
   redis88: 27,
 } as const;
+const STREAM_TYPES = new Set<number | undefined>(Object.values(RdbStreamType));
 
 /** Redis types that have no general support in Kvorum. JSON is the only module type it reads. */
 export const RdbForeignType = { module1: 6, module2: 7, array: 28 } as const;
@@ -184,7 +185,7 @@ export function isRdbStream(
   version: number,
   semantics: number = LATEST_SEMANTICS,
 ): boolean {
-  if (!Object.values<number | undefined>(RdbStreamType).includes(type)) return false;
+  if (!STREAM_TYPES.has(type)) return false;
   if (type! < RdbStreamType.redis86) return true;
   if (version === RDB_VERSION_VALKEY) return false;
   // From `redis8` on, the version is ignored: Redis checks only the type, and migration

@@ -3,7 +3,7 @@
 import { limits } from "../../base/limits/limits.ts";
 import { viewOf } from "../../base/bytes.ts";
 import type { Int64 } from "../streams/int64.ts";
-import type { ByteRange } from "./byte-range.ts";
+import { type ByteRange, NO_BYTES, NO_VIEW } from "./byte-range.ts";
 import { decompressLzf } from "./lzf.ts";
 import {
   ENCODED,
@@ -19,8 +19,8 @@ import {
 /** A cursor in a payload. Errors do not throw but set `isCorrupt`, which stays set. */
 export class RdbReader {
   isCorrupt = false;
-  #bytes: Uint8Array = new Uint8Array(0);
-  #view: DataView = new DataView(this.#bytes.buffer);
+  #bytes: Uint8Array = NO_BYTES;
+  #view: DataView = NO_VIEW;
   #at = 0;
   #end = 0;
   /** The total size of the strings that have been decompressed. */
@@ -95,7 +95,8 @@ export class RdbReader {
   milliseconds(): number {
     if (!this.#has(8)) return 0;
     this.#at += 8;
-    return Number(this.#view.getBigInt64(this.#at - 8, true));
+    const high = this.#view.getInt32(this.#at - 4, true);
+    return high * 2 ** 32 + this.#view.getUint32(this.#at - 8, true);
   }
 
   /** Points `string` at the next `length` bytes. Returns false if fewer remain. */

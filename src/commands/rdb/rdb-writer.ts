@@ -1,14 +1,14 @@
 // Writes a Redis RDB file incrementally. The caller supplies the keys, and their values are encoded
 // as for DUMP.
 import { viewOf } from "../../base/bytes.ts";
-import { NO_EXPIRY, type Ref } from "../../storage/keyspace.ts";
+import { NO_EXPIRY, RecordType, type Ref } from "../../storage/keyspace.ts";
 import { argsOf } from "../../resp/args-builder.ts";
 import type { CommandContext } from "../command.ts";
 import { type Crc64, crc64 } from "./crc64.ts";
 import { rdbValueSteps } from "./dump.ts";
 import { type PayloadSink, PayloadWriter, runAllSteps, type WriteSteps } from "./payload-writer.ts";
 import { RDB_CHECKSUM_BYTES, RDB_HEADER_BYTES, RdbMagic, RdbOpcode } from "./rdb-file-format.ts";
-import { type DumpTarget, FOOTER_BYTES, RDB_VERSION_VALKEY } from "./rdb-format.ts";
+import { type DumpTarget, FOOTER_BYTES, RDB_VERSION_VALKEY, RdbType } from "./rdb-format.ts";
 
 /** A placeholder for the key name, which an open value needs only if it is modified. */
 const ANY_KEY = argsOf(["", ""]);
@@ -117,16 +117,20 @@ export class RdbWriter {
       out.count(database);
       this.#database = database;
     }
-    yield* values.prepare(context, ref);
+    // A string needs no first pass, and so no copy in between.
+    const isString = keyspace.typeOf(ref) === RecordType.string;
+    if (!isString) yield* values.prepare(context, ref);
     const expireAtMs = keyspace.expireAtOf(ref);
     if (expireAtMs !== NO_EXPIRY) {
       out.byte(RdbOpcode.expiryMs);
       out.milliseconds(expireAtMs);
     }
-    out.byte(values.type);
-    const [keyAt, keyLength] = [keyspace.keyOffsetOf(ref), keyspace.keyLengthOf(ref)];
-    out.string(keyspace.bytesOf(ref), keyspace.viewOf(ref), keyAt, keyLength);
-    yield* values.emit((bytes) => out.raw(bytes));
+    out.byte(isString ? RdbType.string : values.type);
+    const [memory, view] = [keyspace.bytesOf(ref), keyspace.viewOf(ref)];
+    out.string(memory, view, keyspace.keyOffsetOf(ref), keyspace.keyLengthOf(ref));
+    if (isString)
+      out.string(memory, view, keyspace.valueOffsetOf(ref), keyspace.valueLengthOf(ref));
+    else yield* values.emit((bytes) => out.raw(bytes));
     this.keys++;
   }
 

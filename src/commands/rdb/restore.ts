@@ -1,17 +1,27 @@
 // The RESTORE command, which creates a key from a DUMP payload of Kvorum or Redis. Payloads are
 // untrusted, so the whole payload is validated before anything changes.
-import { compareBytes } from "../../base/bytes.ts";
+import { compareBytes, copyBytes, viewOf } from "../../base/bytes.ts";
 import { NO_EXPIRY, RecordType } from "../../storage/keyspace.ts";
+import { varintBytes, writeVarint } from "../../storage/collections/entry-cursor.ts";
 import type { Args } from "../../resp/args.ts";
 import type { ReplyWriter } from "../../resp/reply-writer.ts";
-import { findKey, integerArgument, openValue, removeKey, setKeyExpiry } from "../arguments.ts";
+import {
+  findKey,
+  integerArgument,
+  openValue,
+  removeKey,
+  setKeyExpiry,
+  storeBytes,
+} from "../arguments.ts";
 import type { CommandContext, DataCommand } from "../command.ts";
 import { defineCommand } from "../define.ts";
 import { NOT_AN_INTEGER, SYNTAX_ERROR } from "../errors.ts";
+import { OperationBuffer } from "../internal/operation.ts";
 import { EXPIRY_MS_MAX, resolveExpiry } from "../keys/expiry.ts";
 import { errorFor } from "../../old-data/commands/error-texts.ts";
 import { entrySupports, LATEST_SEMANTICS, UPGRADE_REQUIRED } from "../../base/features.ts";
 import { MemberList } from "../sets/member-list.ts";
+import { ScoredMemberList } from "../sorted-sets/scored-member-list.ts";
 import { sortIndexes } from "../sorting/merge-sort.ts";
 import { crc64 } from "./crc64.ts";
 import { RDB_TYPE_DELAYING } from "./delayed-payload.ts";
@@ -23,6 +33,7 @@ import {
   isKvorumRdbType,
   isRdbStream,
   isRdbVersionSupported,
+  RdbForeignType,
 } from "./rdb-format.ts";
 import { RdbReader } from "./rdb-reader.ts";
 import { StreamBuilder } from "./stream-builder.ts";
@@ -39,6 +50,15 @@ const KEY = 1;
 const TTL = 2;
 const PAYLOAD = 3;
 const FREQUENCY_MAX = 255;
+const FOREIGN_TYPES: ReadonlySet<unknown> = new Set(Object.values(RdbForeignType));
+/** A collection with more bytes than this is not copied, and is built one element at a time. */
+const COPIED_BYTES_MAX = 2 * 1024 * 1024;
+
+/** The elements of the current payload, or none. The value of a hash field follows its name. */
+const elements = new ScoredMemberList();
+/** The elements of a list instead, as a list stores them. */
+const listRun = new OperationBuffer();
+const streamBuilder = new StreamBuilder();
 
 export const restoreCommand: DataCommand = defineCommand("generic", {
   name: "restore",
@@ -93,20 +113,11 @@ interface RestoreOptions {
 
 function restore(context: CommandContext, args: Args, reply: ReplyWriter): void {
   const options = restoreOptions(args);
-  if (typeof options === "string") {
-    reply.error(options);
-    return;
-  }
+  if (typeof options === "string") return reply.error(options);
   const { replaces, isAbsolute } = options;
-  if (!replaces && findKey(context, args, KEY) !== 0) {
-    reply.error(BUSY_KEY);
-    return;
-  }
+  if (!replaces && findKey(context, args, KEY) !== 0) return reply.error(BUSY_KEY);
   const expireAtMs = expiryOf(args, isAbsolute ? 0 : context.nowMs);
-  if (typeof expireAtMs === "string") {
-    reply.error(expireAtMs);
-    return;
-  }
+  if (typeof expireAtMs === "string") return reply.error(expireAtMs);
   const { semantics } = context;
   if (isJsonPayload(args.bytesAt(PAYLOAD), semantics)) {
     const jsonError =
@@ -117,17 +128,12 @@ function restore(context: CommandContext, args: Args, reply: ReplyWriter): void 
   }
   const reader = new ElementReader(semantics);
   const error = footerError(context, args) ?? valueError(context, args, reader);
-  if (error !== null) {
-    reply.error(error);
-    return;
-  }
+  if (error !== null) return reply.error(error);
   if (expireAtMs !== NO_EXPIRY && expireAtMs <= context.keyspace.nowMs)
     removeKey(context, args, KEY);
   else if (isStream(args, semantics)) putStream(context, args, expireAtMs);
-  else {
-    openElements(args, reader);
-    putValue(context, args, reader, expireAtMs);
-  }
+  else putValue(context, args, reader, expireAtMs);
+  clearCopies();
   context.events?.received(KEY);
   reply.ok();
 }
@@ -179,37 +185,79 @@ function footerError({ semantics }: CommandContext, args: Args): string | null {
 
 /** Reads the whole value. Returns an error if it is invalid, or else null. */
 function valueError(
-  { semantics }: CommandContext,
+  { keyspace, semantics }: CommandContext,
   args: Args,
   reader: ElementReader,
 ): string | null {
+  clearCopies();
   if (hasDelayed(args) && !entrySupports(semantics, "queuesAndLocks")) return UPGRADE_REQUIRED;
   if (isStream(args, semantics)) return readStream(args, null, semantics) ? null : BAD_FORMAT;
-  if (entrySupports(semantics, "redis8Payloads")) {
-    const { buffer, byteOffset } = args.bytes;
-    const length = args.length(PAYLOAD) - FOOTER_BYTES;
-    const value = new DataView(buffer, byteOffset + args.offset(PAYLOAD), length);
-    const foreign = length > 0 ? foreignTypeOf(value) : null;
-    if (foreign !== null) return `${BAD_FORMAT}: Kvorum has no values of type ${foreign}`;
-  }
   const type = args.bytes[args.offset(PAYLOAD)];
   if (!entrySupports(semantics, "queuesAndLocks") && isKvorumRdbType(type)) return BAD_FORMAT;
   openElements(args, reader);
+  if (FOREIGN_TYPES.has(type) && entrySupports(semantics, "redis8Payloads")) {
+    const foreign =
+      args.length(PAYLOAD) > FOOTER_BYTES ? foreignTypeOf(viewOf(bodyOf(args))) : null;
+    if (foreign !== null) return `${BAD_FORMAT}: Kvorum has no values of type ${foreign}`;
+  }
   const { record, isDistinct } = reader;
-  const hasNames = record !== RecordType.string && record !== RecordType.list && !isDistinct;
-  const names = new MemberList();
+  const isList = record === RecordType.list;
+  const hasNames = record !== RecordType.string && !isList && !isDistinct;
+  if (record !== RecordType.string && keyspace.disk === null) {
+    const step = record === RecordType.hash ? 2 : 1;
+    if (
+      isList
+        ? copyList(reader)
+        : copyElements(reader, step) && keyspace.sets.get(0).sortNames(elements, 0, step)
+    )
+      return null;
+    clearCopies();
+    openElements(args, reader);
+  }
+  const names = hasNames ? new MemberList() : null;
   const { name } = reader;
-  while (reader.next()) if (hasNames) names.append(name.bytes, name.view, name.offset, name.length);
-  return reader.isCorrupt || hasDuplicates(names) ? BAD_FORMAT : null;
+  while (reader.next()) names?.append(name.bytes, name.view, name.offset, name.length);
+  return reader.isCorrupt || (names !== null && hasDuplicates(names)) ? BAD_FORMAT : null;
+}
+
+function clearCopies(): void {
+  elements.clear();
+  listRun.recycle();
+}
+
+/** Like {@link copyElements}, for `listRun`. */
+function copyList(reader: ElementReader): boolean {
+  const { name } = reader;
+  while (reader.next()) {
+    const { length } = name;
+    if (listRun.length + length > COPIED_BYTES_MAX) return false;
+    const start = listRun.reserve(varintBytes(length) + length);
+    const at = writeVarint(listRun.bytes, start, length);
+    copyBytes(name.bytes, name.view, name.offset, listRun.bytes, listRun.view, at, length);
+    listRun.length = at + length;
+  }
+  return !reader.isCorrupt;
+}
+
+/** Reads a collection into `elements`. Returns whether it is well-formed and suits `build`. */
+function copyElements(reader: ElementReader, step: number): boolean {
+  const { name, value } = reader;
+  for (let bytes = 0; reader.next();) {
+    bytes += 1 + name.length + value.length;
+    if (bytes > COPIED_BYTES_MAX || reader.expireAt !== NO_EXPIRY) return false;
+    elements.add(reader.score, name.bytes, name.view, name.offset, name.length);
+    if (step === 2) elements.add(0, value.bytes, value.view, value.offset, value.length);
+  }
+  return !reader.isCorrupt;
 }
 
 /** Whether a name occurs twice. It sorts, because crafted names could collide in a hash table. */
 function hasDuplicates(names: MemberList): boolean {
   const { bytes } = names;
   const compare = (left: number, right: number): number => {
-    const at = names.offsetOf(left);
-    const otherAt = names.offsetOf(right);
-    return compareBytes(bytes, at, names.lengthOf(left), bytes, otherAt, names.lengthOf(right));
+    const at = names.offset(left);
+    const otherAt = names.offset(right);
+    return compareBytes(bytes, at, names.length(left), bytes, otherAt, names.length(right));
   };
   const order = sortIndexes(names.count, compare);
   return order.some((place, at) => at > 0 && compare(order[at - 1]!, place) === 0);
@@ -255,14 +303,15 @@ function readStream(args: Args, visitor: StreamVisitor | null, semantics: number
 
 function putStream(context: CommandContext, args: Args, expireAtMs: number): void {
   removeKey(context, args, KEY);
-  readStream(args, new StreamBuilder(context, args, KEY), context.semantics);
+  streamBuilder.begin(context, args, KEY, context.keyspace.disk === null ? COPIED_BYTES_MAX : 0);
+  readStream(args, streamBuilder, context.semantics);
   if (expireAtMs !== NO_EXPIRY) setKeyExpiry(context, args, expireAtMs);
 }
 
 /**
  * Replaces the key's value with the value in a payload.
  *
- * @param reader Positioned before the first element of a value without duplicate names.
+ * @param reader Has validated the value.
  * @param expireAtMs Unix ms or `NO_EXPIRY`.
  */
 function putValue(
@@ -271,6 +320,7 @@ function putValue(
   reader: ElementReader,
   expireAtMs: number,
 ): void {
+  if (elements.count + listRun.length === 0) openElements(args, reader);
   if (reader.record !== RecordType.string) {
     removeKey(context, args, KEY);
     putElements(context, args, reader);
@@ -279,18 +329,7 @@ function putValue(
   }
   reader.next();
   const { name } = reader;
-  context.keyspace.putString(
-    context.database,
-    args.bytes,
-    args.view,
-    args.offset(KEY),
-    args.length(KEY),
-    name.bytes,
-    name.view,
-    name.offset,
-    name.length,
-    expireAtMs,
-  );
+  storeBytes(context, args, KEY, name.bytes, name.view, name.length, expireAtMs, name.offset);
 }
 
 function putElements(context: CommandContext, args: Args, reader: ElementReader): void {
@@ -298,18 +337,22 @@ function putElements(context: CommandContext, args: Args, reader: ElementReader)
   const { name, value } = reader;
   if (reader.record === RecordType.list) {
     const list = openValue(keyspace.lists, context, args, KEY, 0);
+    if (listRun.length > 0)
+      return list.load(listRun.bytes.subarray(0, listRun.length), reader.count);
     while (reader.next()) {
       list.seekEnd();
       list.insert(name.bytes, name.view, name.offset, name.length);
     }
   } else if (reader.record === RecordType.set) {
     const set = openValue(keyspace.sets, context, args, KEY, 0);
+    if (elements.count > 0) return set.build();
     while (nextLive(context, reader)) {
       set.add(name.bytes, name.view, name.offset, name.length);
       if (reader.expireAt !== NO_EXPIRY) set.setExpiry(reader.expireAt);
     }
   } else if (reader.record === RecordType.hash) {
     const hash = openValue(keyspace.hashes, context, args, KEY, 0);
+    if (elements.count > 0) return hash.build();
     while (nextLive(context, reader)) {
       hash.put(
         name.bytes,
@@ -325,6 +368,7 @@ function putElements(context: CommandContext, args: Args, reader: ElementReader)
     }
   } else {
     const sortedSet = openValue(keyspace.sortedSets, context, args, KEY, 0);
+    if (elements.count > 0) return sortedSet.build(elements.scores);
     while (nextLive(context, reader)) {
       sortedSet.put(reader.score, name.bytes, name.view, name.offset, name.length);
       if (reader.expireAt !== NO_EXPIRY) sortedSet.setExpiry(reader.expireAt);

@@ -14,12 +14,14 @@ import { ENTRY_IS_DELETED, ENTRY_SHARES_FIELDS } from "./rdb-format.ts";
 const HEAD_ELEMENTS = 3;
 /** The elements that start each entry: flags, milliseconds and sequence number. */
 const ENTRY_HEAD_ELEMENTS = 3;
+/** The fields and values of the entry that any reader has read last. */
+const copies = new OperationBuffer();
 
 /** Iterates over the entries of a node. It never reads outside the node. */
 export class StreamNodeReader {
-  /** The ID of the current entry, and its alternating fields and values. */
+  /** The ID of the current entry, and its fields and values until any reader moves on. */
   readonly id: StreamId = new StreamId();
-  readonly fieldValues: Args = new Args();
+  readonly fieldValues: Args = new Args(16);
   /** The total size of the current entry's fields and values. */
   fieldValueBytes = 0;
   isCorrupt = false;
@@ -31,13 +33,15 @@ export class StreamNodeReader {
   readonly #nodeId = new StreamId();
   readonly #number = new Int64();
   readonly #delta = new Int64();
-  readonly #copies = new OperationBuffer();
+  readonly #needsStrings: boolean;
   #fieldCount = 0;
   /** The number of entries that remain, and the number of deleted ones among them. */
   #left = 0;
   #deletedLeft = 0;
 
-  constructor(semantics: number = LATEST_SEMANTICS) {
+  /** @param needsStrings Whether to fill `fieldValues`. */
+  constructor(semantics: number = LATEST_SEMANTICS, needsStrings = true) {
+    this.#needsStrings = needsStrings;
     this.#elements = new ListpackReader(semantics);
     this.#fields = new ListpackReader(semantics);
   }
@@ -68,6 +72,7 @@ export class StreamNodeReader {
       if ((flags & ENTRY_IS_DELETED) === 0) return !this.isCorrupt;
       this.#deletedLeft--;
     }
+    copies.recycle();
     this.isCorrupt ||= this.#deletedLeft !== 0 || this.#elements.next(this.#element);
     this.isCorrupt ||= this.#elements.isCorrupt;
     return false;
@@ -94,9 +99,8 @@ export class StreamNodeReader {
   /** Copies the fields and values into one contiguous buffer. */
   #readFieldValues(sharesFields: boolean): void {
     const { fieldValues } = this;
-    const copies = this.#copies;
     copies.clear();
-    fieldValues.count = 0;
+    fieldValues.count = this.fieldValueBytes = 0;
     const count = sharesFields ? this.#fieldCount : this.#count();
     const fields = sharesFields ? this.#fields : this.#elements;
     if (sharesFields) this.#openFields();
@@ -105,7 +109,6 @@ export class StreamNodeReader {
       this.#addString(this.#elements);
     }
     fieldValues.setMemory(copies.bytes, copies.view);
-    this.fieldValueBytes = copies.length;
     const elements = ENTRY_HEAD_ELEMENTS + (sharesFields ? count : 1 + 2 * count);
     if (count === 0 || this.#count() !== elements) this.isCorrupt = true;
   }
@@ -113,17 +116,16 @@ export class StreamNodeReader {
   #openFields(): void {
     const { bytes, length, offset, view } = this.#node;
     this.#fields.open(bytes, view, offset, length);
-    for (let left = HEAD_ELEMENTS; left > 0; left--) this.#fields.next(this.#element);
+    for (let left = HEAD_ELEMENTS; left > 0; left--)
+      if (this.#fields.nextSmallInteger() < 0) this.#fields.next(this.#element);
   }
 
   #addString(from: ListpackReader): void {
     const element = this.#element;
-    if (!from.next(element)) {
-      this.isCorrupt = true;
-      return;
-    }
+    if (from.next(element)) this.fieldValueBytes += element.length;
+    else this.isCorrupt = true;
+    if (this.isCorrupt || !this.#needsStrings) return;
     const { fieldValues } = this;
-    const copies = this.#copies;
     const { bytes, length, offset, view } = element;
     const at = copies.reserve(length);
     copyBytes(bytes, view, offset, copies.bytes, copies.view, at, length);
@@ -140,6 +142,8 @@ export class StreamNodeReader {
   }
 
   #readInteger(value: Int64): void {
+    const small = this.#elements.nextSmallInteger();
+    if (small >= 0) return value.set(0, small);
     if (!this.#next()) return;
     const { bytes, length, offset } = this.#element;
     if (!value.parseBytes(bytes, offset, length)) this.isCorrupt = true;

@@ -37,8 +37,8 @@ export interface StreamVisitor extends DelayedEntryVisitor {
   pending(id: StreamId, timeMs: number, deliveries: Int64): void;
   /** @param name The name is in argument 0. Times are in Unix ms, or `NEVER`. */
   consumer(name: Args, seenMs: number, activeMs: number): void;
-  /** Assigns a pending entry to the current consumer. */
-  owned(id: StreamId): void;
+  /** Assigns pending entries to the current consumer. */
+  owned(ids: IdList): void;
   /**
    * Called after the consumers, for a pending entry that XNACK released, so that it has no owner.
    */
@@ -79,7 +79,7 @@ export class StreamReader implements RdbStreamMetadata {
     semantics: number = LATEST_SEMANTICS,
   ) {
     this.#rdb = rdb;
-    this.#node = new StreamNodeReader(semantics);
+    this.#node = new StreamNodeReader(semantics, visitor !== null);
     this.#hasDelayed = type === RDB_TYPE_DELAYING;
     this.#type = this.#hasDelayed ? rdb.byte() : type;
     this.#visitor = visitor;
@@ -233,11 +233,13 @@ export class StreamReader implements RdbStreamMetadata {
     if (!isNamed || seenMs === NEVER) this.#isCorrupt = true;
     if (!this.#isValid) return;
     this.#visitor?.consumer(names.name, seenMs, activeMs);
+    const ids = new IdList();
     for (let left = rdb.count(); left > 0 && this.#isValid; left--) {
       this.#readRawId(id);
       if (!this.#isValid || !pending.own(id)) this.#isCorrupt = true;
-      else this.#visitor?.owned(id);
+      else if (this.#visitor !== null) ids.push(id);
     }
+    this.#visitor?.owned(ids);
   }
 
   /** Reads an ID that is stored as two length-encoded integers. */
@@ -256,9 +258,7 @@ export class StreamReader implements RdbStreamMetadata {
 
   /** Reads Unix ms, or `NEVER`. */
   #readMs(): number {
-    const range = this.#range;
-    if (!this.#rdb.raw(8, range)) return 0;
-    const ms = Number(range.view.getBigInt64(range.offset, true));
+    const ms = this.#rdb.milliseconds();
     if (ms < NEVER || !Number.isSafeInteger(ms)) this.#isCorrupt = true;
     return ms;
   }
@@ -314,18 +314,16 @@ class PendingIds {
     const ids = this.#ids;
     this.#isOwned ??= new Uint8Array(ids.count);
     let from = 0;
-    for (let to = ids.count; from < to;) {
-      const middle = (from + to) >>> 1;
-      ids.get(middle, this.#at);
-      if (this.#at.compare(id) < 0) from = middle + 1;
-      else to = middle;
+    // The first probe succeeds if the entries come in order.
+    for (let to = ids.count, probe = Math.min(this.#ownedCount, to - 1); from < to;) {
+      ids.get(probe, this.#at);
+      const order = this.#at.compare(id);
+      if (order === 0) return this.#isOwned[probe]!++ === 0 && ++this.#ownedCount > 0;
+      if (order < 0) from = probe + 1;
+      else to = probe;
+      probe = (from + to) >>> 1;
     }
-    if (from === ids.count || this.#isOwned[from] === 1) return false;
-    ids.get(from, this.#at);
-    if (this.#at.compare(id) !== 0) return false;
-    this.#isOwned[from] = 1;
-    this.#ownedCount++;
-    return true;
+    return false;
   }
 
   /** Whether every entry has an owner or has been released. */

@@ -7,7 +7,7 @@ import type { CommandContext } from "../command.ts";
 import { ConsumerGroup, NEVER, RELEASED } from "../streams/consumer-group.ts";
 import { Int64 } from "../streams/int64.ts";
 import { NameIterator } from "../streams/name-iterator.ts";
-import { PendingEntries } from "../streams/pending-entries.ts";
+import { FIRST_ID, PendingEntries } from "../streams/pending-entries.ts";
 import { Producers } from "../streams/producers.ts";
 import { IdList, StreamId } from "../streams/stream-id.ts";
 import { StreamCursor } from "../streams/stream-cursor.ts";
@@ -24,6 +24,9 @@ import {
 
 const UNNAMED_CONSUMER = { number: 0, seenMs: 0, activeMs: NEVER };
 
+/** Creating a writer takes longer than writing a small stream. */
+const writers = new WeakMap<PayloadWriter, StreamWriter>();
+
 /** Writes the stream of the key in argument 1, and returns the RDB version that it requires. */
 export function writeStream(
   context: CommandContext,
@@ -32,7 +35,9 @@ export function writeStream(
   out: PayloadWriter,
   target: DumpTarget,
 ): WriteSteps<number> {
-  return new StreamWriter(context, args, ref, out).write(target);
+  const writer = writers.getOrInsertComputed(out, () => new StreamWriter(out));
+  writer.open(context, args, ref);
+  return writer.write(target);
 }
 
 class StreamWriter {
@@ -46,12 +51,17 @@ class StreamWriter {
   readonly #consumers = new NameIterator(new StreamCursor(2));
   readonly #walkedConsumer = new ConsumerGroup(this.#consumers.stream);
   readonly #out: PayloadWriter;
+  readonly #nodes: StreamNodeWriter;
   readonly #id = new StreamId();
   readonly #ids = new IdList();
   readonly #number = new Int64();
 
-  constructor(context: CommandContext, args: Args, ref: Ref, out: PayloadWriter) {
+  constructor(out: PayloadWriter) {
     this.#out = out;
+    this.#nodes = new StreamNodeWriter(out);
+  }
+
+  open(context: CommandContext, args: Args, ref: Ref): void {
     for (const stream of [this.#stream, this.#groups.stream, this.#consumers.stream]) {
       stream.open(context, args, 1, ref);
     }
@@ -61,8 +71,8 @@ class StreamWriter {
     const out = this.#out;
     const type = this.#typeFor(target);
     out.byte(type);
-    const nodes = new StreamNodeWriter(out, target === "redis7");
-    yield* nodes.write(this.#stream);
+    const nodes = this.#nodes;
+    yield* nodes.write(this.#stream, target === "redis7");
     this.#writeMetadata();
     out.count(this.#stream.groupCount);
     for (let more = this.#groups.groups(); more && !out.isFull; more = this.#groups.next()) {
@@ -111,7 +121,7 @@ class StreamWriter {
     for (let more = this.#groups.groups(); more; more = this.#groups.next()) {
       this.#walkedGroup.readMetadata();
       this.#group.copy(this.#walkedGroup);
-      if (this.#pending.countOf(RELEASED) > 0) return true;
+      if (this.#pending.seekOwned(RELEASED, FIRST_ID)) return true;
     }
     return false;
   }
@@ -154,8 +164,8 @@ class StreamWriter {
     out.integer(group.entriesRead);
     const pending = this.#pending;
     out.count(pending.count);
-    id.setMin();
-    for (let more = pending.seek(id); more && !out.isFull; more = pending.isOnPending) {
+    // Counting has moved the cursor to the first entry.
+    while (pending.isOnPending && !out.isFull) {
       pending.read();
       pending.readId(id);
       out.id(id);
@@ -165,7 +175,7 @@ class StreamWriter {
       value.next();
     }
     const count = group.consumerCount;
-    const needsUnnamed = type !== RdbStreamType.redis88 && pending.countOf(RELEASED) > 0;
+    const needsUnnamed = type !== RdbStreamType.redis88 && pending.seekOwned(RELEASED, FIRST_ID);
     let more = this.#consumers.consumers(group.number);
     const hasUnnamed = more && this.#consumers.nameLength === 0;
     out.count(needsUnnamed && !hasUnnamed ? count + 1 : count);
@@ -197,8 +207,7 @@ class StreamWriter {
     out.milliseconds(seenMs);
     if (hasActiveTimes) out.milliseconds(activeMs);
     out.count(pending.countOf(RELEASED) + pending.countOf(number));
-    id.setMin();
-    for (let more = pending.seek(id); more && !out.isFull; more = pending.isOnPending) {
+    for (let more = pending.seek(FIRST_ID); more && !out.isFull; more = pending.isOnPending) {
       pending.read();
       pending.readId(id);
       if (pending.consumer === RELEASED || pending.consumer === number) out.id(id);
@@ -217,9 +226,7 @@ class StreamWriter {
     out.milliseconds(seenMs);
     if (hasActiveTimes) out.milliseconds(activeMs);
     out.count(pending.countOf(number));
-    id.setMin();
-    let more = pending.seekOwned(number, id);
-    for (; more && !out.isFull; more = pending.isOnOwned(number)) {
+    while (pending.isOnOwned(number) && !out.isFull) {
       pending.readOwnedId(id);
       out.id(id);
       if (out.endsStep(ID_BYTES)) yield;
@@ -252,24 +259,26 @@ class StreamNodeWriter {
    * differently before and from 8.8.
    */
   isAmbiguous = false;
-  readonly #pads: boolean;
+  #pads = false;
   readonly #out: PayloadWriter;
   readonly #id = new StreamId();
-  readonly #fieldValues = new Args();
+  readonly #fieldValues = new Args(16);
   /** The ID, fields and values of the open node's first entry, and the node's entry count. */
   readonly #firstId = new StreamId();
-  readonly #firstFieldValues = new Args();
+  readonly #firstFieldValues = new Args(16);
   #count = 0;
   readonly #delta = new Int64();
   readonly #end = new Int64();
 
-  /** @param pads Whether ambiguous back lengths are written in the form of Redis before 8.8. */
-  constructor(out: PayloadWriter, pads: boolean) {
-    this.#pads = pads;
+  constructor(out: PayloadWriter) {
     this.#out = out;
   }
 
-  *write(stream: StreamCursor): WriteSteps {
+  /** @param pads Whether ambiguous back lengths are written in the form of Redis before 8.8. */
+  *write(stream: StreamCursor, pads: boolean): WriteSteps {
+    this.#pads = pads;
+    this.isAmbiguous = false;
+    this.#count = 0;
     const out = this.#out;
     const { value } = stream;
     const nodesAt = out.lateCount();
@@ -341,6 +350,7 @@ class StreamNodeWriter {
   }
 
   #writeDelta(fromHigh: number, fromLow: number, toHigh: number, toLow: number): void {
+    if (fromHigh === toHigh) return this.#out.packedInteger(toLow - fromLow);
     this.#end.set(toHigh, toLow);
     this.#delta.set(fromHigh, fromLow);
     this.#delta.subtractFrom(this.#end);

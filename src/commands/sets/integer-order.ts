@@ -1,11 +1,11 @@
 // Redis stores a small set of integers sorted, and applications rely on that order. Kvorum stores
 // every set in hash order, so commands sort the members of such a set when they read it.
-import { viewOf } from "../../base/bytes.ts";
 import type { SetValue } from "../../storage/values.ts";
 import type { ReplyWriter } from "../../resp/reply-writer.ts";
 import type { CommandContext } from "../command.ts";
 import {
-  INTEGER_TEXT_BYTES_MAX,
+  NUMBER_BYTES,
+  NUMBER_VIEW,
   parseInt64,
   parseRoundedInteger,
   writeAscii,
@@ -19,8 +19,6 @@ import { replyMember } from "./open-set.ts";
 export const INTEGER_SET_COUNT_MAX = 512;
 
 const numbers = new Float64Array(INTEGER_SET_COUNT_MAX);
-const text = new Uint8Array(INTEGER_TEXT_BYTES_MAX);
-const textView = viewOf(text);
 const members = new MemberList();
 
 function isSortCandidate(context: CommandContext, count: number): boolean {
@@ -40,13 +38,12 @@ export function mayBeAscending(set: SetValue): boolean {
  */
 export function ascendingMembers(context: CommandContext, set: SetValue): MemberList | null {
   if (!isSortCandidate(context, set.count)) return null;
-  let count = 0;
+  members.clear();
   for (let more = set.first(); more; more = set.next()) {
-    const number = parseRoundedInteger(set.bytes, set.memberOffset, set.memberLength);
-    if (Number.isNaN(number)) return null;
-    if (count === 0) members.clear();
-    numbers[count++] = number;
-    members.append(set.bytes, set.view, set.memberOffset, set.memberLength);
+    const { bytes, view, memberOffset, memberLength } = set;
+    numbers[members.count] = parseRoundedInteger(bytes, memberOffset, memberLength);
+    if (Number.isNaN(numbers[members.count])) return null;
+    members.append(bytes, view, memberOffset, memberLength);
   }
   rewriteAscending(members);
   return members;
@@ -56,7 +53,7 @@ export function ascendingMembers(context: CommandContext, set: SetValue): Member
 export function sortIntegers(context: CommandContext, list: MemberList): void {
   if (!isSortCandidate(context, list.count)) return;
   for (let index = 0; index < list.count; index++) {
-    numbers[index] = parseRoundedInteger(list.bytes, list.offsetOf(index), list.lengthOf(index));
+    numbers[index] = parseRoundedInteger(list.bytes, list.offset(index), list.length(index));
     if (Number.isNaN(numbers[index])) return;
   }
   rewriteAscending(list);
@@ -70,14 +67,16 @@ function rewriteAscending(list: MemberList): void {
   const sorted = numbers.subarray(0, list.count).sort();
   if (Number.isSafeInteger(sorted[0]) && Number.isSafeInteger(sorted.at(-1))) {
     list.clear();
-    for (const number of sorted) list.append(text, textView, 0, writeInteger(text, number));
+    for (const number of sorted)
+      list.append(NUMBER_BYTES, NUMBER_VIEW, 0, writeInteger(NUMBER_BYTES, number));
     return;
   }
   const exact = new BigInt64Array(list.count).map((_zero, index) =>
-    parseInt64(list.bytes, list.offsetOf(index), list.lengthOf(index))!,
+    parseInt64(list.bytes, list.offset(index), list.length(index))!,
   );
   list.clear();
-  for (const number of exact.sort()) list.append(text, textView, 0, writeAscii(text, `${number}`));
+  for (const number of exact.sort())
+    list.append(NUMBER_BYTES, NUMBER_VIEW, 0, writeAscii(NUMBER_BYTES, `${number}`));
 }
 
 /** Writes all members of a set to the reply. The caller must have written the reply's length. */
@@ -90,6 +89,6 @@ export function replyMembers(context: CommandContext, set: SetValue, reply: Repl
 /** Writes all members of a list to the reply. The caller must have written the reply's length. */
 export function replyList(list: MemberList, reply: ReplyWriter): void {
   for (let index = 0; index < list.count; index++) {
-    reply.bulk(list.bytes, list.view, list.offsetOf(index), list.lengthOf(index));
+    reply.bulk(list.bytes, list.view, list.offset(index), list.length(index));
   }
 }

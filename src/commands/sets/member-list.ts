@@ -1,17 +1,18 @@
 // A buffer of members that were copied out of sets. It holds the result of a multi-key command
-// until that is returned or stored.
+// until that is returned or stored. A hash index finds the members of a list by their bytes.
 import { copyBytes, equalBytes, viewOf } from "../../base/bytes.ts";
+import type { NameList } from "../../storage/collections/tree-nodes.ts";
+import { briefWords } from "../sorting/merge-sort.ts";
 
 const INITIAL_BYTES = 4096;
 const INITIAL_COUNT = 256;
 /** `clear` releases buffers that have grown beyond this size. */
 const KEPT_BYTES_MAX: number = 1024 * 1024;
-/** An odd multiplier with evenly distributed bits, which mixes its input well. */
-const MULTIPLIER = 0x9e3779b1;
+/** An index for more members grows as needed, because most of them may be duplicates. */
+const EXPECTED_MAX = 65_535;
 
 /**
- * A list of members whose bytes are stored contiguously. An optional hash index allows appending
- * without duplicates.
+ * A list of members whose bytes are stored contiguously.
  *
  * @example
  * for (let more = set.first(); more; more = set.next()) {
@@ -24,34 +25,25 @@ export class MemberList {
   view: DataView = viewOf(this.bytes);
   /** The end offset of each member in `bytes`. */
   #ends = new Uint32Array(INITIAL_COUNT);
-  #hashes = new Uint32Array(0);
-  /**
-   * The hash table. A slot holds a member's index plus one, or 0 if free. It is at most half full.
-   */
-  #slots = new Uint32Array(0);
-  #seed = 0;
 
-  offsetOf(index: number): number {
+  offset(index: number): number {
     return index === 0 ? 0 : this.#ends[index - 1]!;
   }
 
-  lengthOf(index: number): number {
-    return this.#ends[index]! - this.offsetOf(index);
+  length(index: number): number {
+    return this.#ends[index]! - this.offset(index);
   }
 
-  /** Removes all members and the hash index. */
-  clear(): void {
+  /** Removes all members, and makes space for `neededBytes`. */
+  clear(neededBytes = 0): void {
     this.count = 0;
-    if (this.#slots.length > 0) {
-      this.#hashes = new Uint32Array(0);
-      this.#slots = new Uint32Array(0);
-    }
-    if (this.bytes.length > KEPT_BYTES_MAX) this.#setBytes(new Uint8Array(INITIAL_BYTES));
+    if (this.bytes.length > KEPT_BYTES_MAX || this.bytes.length < neededBytes)
+      this.#setBytes(new Uint8Array(Math.max(INITIAL_BYTES, neededBytes)));
     if (this.#ends.byteLength > KEPT_BYTES_MAX) this.#ends = new Uint32Array(INITIAL_COUNT);
   }
 
   append(bytes: Uint8Array, view: DataView, offset: number, length: number): void {
-    const at = this.offsetOf(this.count);
+    const at = this.offset(this.count);
     if (at + length > this.bytes.length) {
       const larger = new Uint8Array(Math.max(at + length, this.bytes.length * 2));
       larger.set(this.bytes.subarray(0, at));
@@ -62,84 +54,74 @@ export class MemberList {
     this.#ends[this.count++] = at + length;
   }
 
-  /**
-   * Builds the hash index that `appendIfAbsent` needs. The existing members must be distinct.
-   *
-   * @param seed A secret random number, so that clients cannot craft hash collisions.
-   */
-  buildIndex(seed: number): void {
-    this.#seed = seed;
-    this.#hashes = new Uint32Array(this.#ends.length);
-    for (let index = 0; index < this.count; index++) {
-      const offset = this.offsetOf(index);
-      this.#hashes[index] = hashOf(seed, this.bytes, this.view, offset, this.lengthOf(index));
-    }
-    this.#fillSlots();
-  }
-
-  /** Appends a member unless the list contains it. `index` must have been called. */
-  appendIfAbsent(bytes: Uint8Array, view: DataView, offset: number, length: number): void {
-    const hash = hashOf(this.#seed, bytes, view, offset, length);
-    const slot = this.#findSlot(hash, bytes, offset, length);
-    if (this.#slots[slot] !== 0) return;
-    this.append(bytes, view, offset, length);
-    this.#slots[slot] = this.count;
-    if (this.count > this.#hashes.length) this.#hashes = doubled(this.#hashes);
-    this.#hashes[this.count - 1] = hash;
-    if (this.count * 2 > this.#slots.length) this.#fillSlots();
-  }
-
-  /** Returns the slot of a member, or the free slot in which to insert it. */
-  #findSlot(hash: number, bytes: Uint8Array, offset: number, length: number): number {
-    const mask = this.#slots.length - 1;
-    for (let slot = hash & mask; ; slot = (slot + 1) & mask) {
-      const index = this.#slots[slot]! - 1;
-      if (index < 0) return slot;
-      if (this.#hashes[index] !== hash || this.lengthOf(index) !== length) continue;
-      if (equalBytes(this.bytes, this.offsetOf(index), bytes, offset, length)) return slot;
-    }
-  }
-
-  #fillSlots(): void {
-    let size = INITIAL_COUNT;
-    while (size < this.count * 4) size *= 2;
-    this.#slots = new Uint32Array(size);
-    for (let index = 0; index < this.count; index++) {
-      let slot = this.#hashes[index]! & (size - 1);
-      while (this.#slots[slot] !== 0) slot = (slot + 1) & (size - 1);
-      this.#slots[slot] = index + 1;
-    }
-  }
-
   #setBytes(bytes: Uint8Array): void {
     this.bytes = bytes;
     this.view = viewOf(bytes);
   }
 }
 
-function doubled(numbers: Uint32Array<ArrayBuffer>): Uint32Array<ArrayBuffer> {
+function doubled(numbers: Uint32Array): Uint32Array<ArrayBuffer> {
   const larger = new Uint32Array(numbers.length * 2);
   larger.set(numbers);
   return larger;
 }
 
-/** Returns an unsigned multiply-xorshift hash of a byte range, computed four bytes at a time. */
-function hashOf(
-  seed: number,
-  bytes: Uint8Array,
-  view: DataView,
-  offset: number,
-  length: number,
-): number {
-  const end = offset + length;
-  let hash = seed ^ length;
-  let at = offset;
-  for (; at + 4 <= end; at += 4) hash = mix(hash ^ view.getInt32(at, true));
-  for (; at < end; at++) hash = mix(hash ^ bytes[at]!);
-  return mix(hash) >>> 0;
-}
+/**
+ * An open-addressing hash table that maps members to their positions in a list.
+ *
+ * @example
+ * if (index.findOrAdd(hash, bytes, offset, length) < 0) list.append(bytes, view, offset, length);
+ */
+export class MemberIndex {
+  readonly #list: NameList;
+  readonly #multiplier: number;
+  /** A slot holds a position plus one, or 0 if it is free. The table is at most half full. */
+  #slots: Uint32Array;
+  #hashes: Uint32Array;
 
-function mix(hash: number): number {
-  const product = Math.imul(hash, MULTIPLIER);
-  return product ^ (product >>> 15);
+  /**
+   * @param list The list to index, which must be empty.
+   * @param expected The number of members to allocate space for at once.
+   * @param seed A secret random number, so that clients cannot craft runs of occupied slots.
+   */
+  constructor(list: NameList, expected: number, seed: number) {
+    this.#list = list;
+    this.#multiplier = seed | 1;
+    this.#hashes = briefWords(2 << (31 - Math.clz32(Math.min(expected + 1, EXPECTED_MAX))));
+    this.#slots = briefWords(2 * this.#hashes.length).fill(0);
+  }
+
+  /**
+   * Returns the position of a member, or -1 if it is missing. The caller must then append it.
+   *
+   * @param hash An unsigned keyed hash of the member.
+   */
+  findOrAdd(hash: number, bytes: Uint8Array, offset: number, length: number): number {
+    const list = this.#list;
+    if (list.count === this.#hashes.length) this.#grow();
+    const slots = this.#slots;
+    let slot = this.#firstSlotOf(hash);
+    for (; slots[slot] !== 0; slot = (slot + 1) & (slots.length - 1)) {
+      const position = slots[slot]! - 1;
+      if (this.#hashes[position] !== hash || list.length(position) !== length) continue;
+      if (equalBytes(list.bytes, list.offset(position), bytes, offset, length)) return position;
+    }
+    slots[slot] = list.count + 1;
+    this.#hashes[list.count] = hash;
+    return -1;
+  }
+
+  #firstSlotOf(hash: number): number {
+    return Math.imul(hash, this.#multiplier) >>> (Math.clz32(this.#slots.length) + 1);
+  }
+
+  #grow(): void {
+    this.#hashes = doubled(this.#hashes);
+    const slots = (this.#slots = new Uint32Array(2 * this.#hashes.length));
+    for (let position = 0; position < this.#list.count; position++) {
+      let slot = this.#firstSlotOf(this.#hashes[position]!);
+      while (slots[slot] !== 0) slot = (slot + 1) & (slots.length - 1);
+      slots[slot] = position + 1;
+    }
+  }
 }

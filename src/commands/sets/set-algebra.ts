@@ -1,7 +1,7 @@
 // Computes the intersection, union and difference of sets, and copies the result to a list.
 import { invariant } from "../../base/invariant.ts";
 import type { SetValue } from "../../storage/values.ts";
-import type { MemberList } from "./member-list.ts";
+import { MemberIndex, type MemberList } from "./member-list.ts";
 import type { SetSources } from "./set-sources.ts";
 
 /**
@@ -31,20 +31,14 @@ export function intersect(sources: SetSources, list: MemberList | null, limit: n
  * @remarks O(N) for N members in all sources.
  */
 export function unite(sources: SetSources, list: MemberList, seed: number): void {
-  let isIndexed = false;
+  const { sizeSum } = sources;
+  const index = new MemberIndex(list, sizeSum, seed);
   for (let sourceIndex = 0; sourceIndex < sources.count; sourceIndex++) {
     const set = sources.openBase(sourceIndex);
-    if (set.count === 0) continue;
-    if (list.count === 0) {
-      for (let more = set.first(); more; more = set.next()) appendMember(list, set);
-      continue;
-    }
-    if (!isIndexed) list.buildIndex(seed);
-    isIndexed = true;
+    const isAlone = set.count === sizeSum;
     for (let more = set.first(); more; more = set.next()) {
-      const { count } = list;
-      list.appendIfAbsent(set.bytes, set.view, set.memberOffset, set.memberLength);
-      if (list.count > count) set.reportCopy();
+      if (isAlone || index.findOrAdd(set.hash, set.bytes, set.memberOffset, set.memberLength) < 0)
+        appendMember(list, set);
     }
   }
 }
@@ -77,7 +71,7 @@ function indexesOfOthers(base: SetValue, sources: SetSources, othersSize: number
   for (let sourceIndex = 1; sourceIndex < sources.count; sourceIndex++) {
     const other = sources.open(sourceIndex);
     for (let more = other.first(); more; more = other.next()) {
-      if (hasMemberOf(base, other)) indexes[found++] = base.index;
+      if (base.hasMemberOf(other)) indexes[found++] = base.index;
     }
   }
   return indexes.subarray(0, found).sort();
@@ -96,23 +90,18 @@ function appendAllBut(base: SetValue, list: MemberList, excluded: Uint32Array): 
   }
 }
 
-function isInAll(base: SetValue, sources: SetSources, order: Uint32Array): boolean {
+function isInAll(base: SetValue, sources: SetSources, order: readonly number[]): boolean {
   for (let at = 1; at < order.length; at++) {
-    if (!hasMemberOf(sources.open(order[at]!), base)) return false;
+    if (!sources.open(order[at]!).hasMemberOf(base)) return false;
   }
   return true;
 }
 
 function isInOther(base: SetValue, sources: SetSources): boolean {
   for (let sourceIndex = 1; sourceIndex < sources.count; sourceIndex++) {
-    if (hasMemberOf(sources.open(sourceIndex), base)) return true;
+    if (sources.open(sourceIndex).hasMemberOf(base)) return true;
   }
   return false;
-}
-
-/** Whether `set` contains the current member of `other`. */
-function hasMemberOf(set: SetValue, other: SetValue): boolean {
-  return set.find(other.bytes, other.view, other.memberOffset, other.memberLength);
 }
 
 function appendMember(list: MemberList, set: SetValue): void {

@@ -218,8 +218,10 @@ function store(
   collect(context, sources, operation);
   clearDestination(context, args, 1, list.count);
   const set = openSetAt(context, 0, args, 1, 0);
-  for (let index = 0; index < list.count; index++) {
-    set.add(list.bytes, list.view, list.offsetOf(index), list.lengthOf(index));
+  if (list.count > 0 && set.sortNames(list, 0, 1)) set.build();
+  else {
+    for (let index = 0; index < list.count; index++)
+      set.add(list.bytes, list.view, list.offset(index), list.length(index));
   }
   context.events?.stored(1);
   reply.integer(list.count);

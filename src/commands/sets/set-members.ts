@@ -1,6 +1,7 @@
 // The basic set commands: SADD, SREM, SMOVE, SISMEMBER, SMISMEMBER, SCARD and SMEMBERS.
 import { RecordType } from "../../storage/keyspace.ts";
 import type { SetValue } from "../../storage/values.ts";
+import { BUILT_COUNT_MIN } from "../../storage/values.ts";
 import type { Args } from "../../resp/args.ts";
 import type { ReplyWriter } from "../../resp/reply-writer.ts";
 import { findKey, rejectWrongType } from "../arguments.ts";
@@ -135,8 +136,11 @@ function sadd(context: CommandContext, args: Args, reply: ReplyWriter): void {
   if (set === null) return;
   set.expectNames(args, 2);
   let added = 0;
-  for (let index = 2; index < args.count; index++) {
-    if (addMember(set, args, index)) added++;
+  if (args.count - 2 >= BUILT_COUNT_MIN && set.count === 0 && set.sortNames(args, 2, 1)) {
+    set.build();
+    added = set.count;
+  } else {
+    for (let index = 2; index < args.count; index++) if (addMember(set, args, index)) added++;
   }
   context.events?.modified(1);
   reply.integer(added);
@@ -146,8 +150,9 @@ function srem(context: CommandContext, args: Args, reply: ReplyWriter): void {
   const set = openSet(context, args, reply);
   if (set === null) return;
   set.expectNames(args, 2);
-  let removed = 0;
-  for (let index = 2; index < args.count; index++) {
+  const swept = args.count > 3 ? set.removeNames(args, 2) : -1;
+  let removed = Math.max(swept, 0);
+  for (let index = swept < 0 ? 2 : args.count; index < args.count; index++) {
     if (!findMember(set, args, index)) continue;
     set.remove();
     removed++;

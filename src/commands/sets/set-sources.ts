@@ -13,6 +13,7 @@ import { openSetAt } from "./open-set.ts";
  * are reopened repeatedly, which bounds the number of open sets for any command.
  */
 const OPEN_MAX = 8;
+const NONE_OPEN: readonly number[] = Array.from({ length: OPEN_MAX }, () => -1);
 
 /**
  * The sets of consecutive key arguments, indexed from 0. The keyspace must not change during use.
@@ -22,20 +23,19 @@ export class SetSources {
   readonly #context: CommandContext;
   readonly #args: Args;
   readonly #first: number;
-  readonly #refs: Uint32Array;
+  readonly #refs: Ref[] = [];
   /**
    * The source that is open in each of the keyspace's set cursors 1 to `OPEN_MAX`, or -1 for none.
    */
-  readonly #open: Int32Array = new Int32Array(OPEN_MAX).fill(-1);
-  readonly #sizes: Uint32Array;
+  readonly #open: number[] = NONE_OPEN.slice();
+  readonly #values: SetValue[] = [];
+  readonly #sizes: number[] = [];
 
   private constructor(context: CommandContext, args: Args, first: number, count: number) {
     this.#context = context;
     this.#args = args;
     this.#first = first;
     this.count = count;
-    this.#refs = new Uint32Array(count);
-    this.#sizes = new Uint32Array(count);
   }
 
   /**
@@ -91,21 +91,21 @@ export class SetSources {
   /** Returns a source, and opens it unless it is still open. */
   open(sourceIndex: number): SetValue {
     const slot = sourceIndex % OPEN_MAX;
-    if (this.#open[slot] === sourceIndex) return this.#context.keyspace.sets.get(slot + 1);
+    if (this.#open[slot] === sourceIndex) return this.#values[slot]!;
     this.#open[slot] = sourceIndex;
-    const ref = this.#refs[sourceIndex]!;
-    return openSetAt(this.#context, slot + 1, this.#args, this.#first + sourceIndex, ref);
+    const [index, ref] = [this.#first + sourceIndex, this.#refs[sourceIndex]!];
+    return (this.#values[slot] = openSetAt(this.#context, slot + 1, this.#args, index, ref));
   }
 
   /** Returns the indexes of all sources, smallest source first. */
-  bySize(): Uint32Array {
+  bySize(): number[] {
     const sizes = this.#sizes;
-    const order = Uint32Array.from(sizes.keys());
+    const order = sizes.map((_size, sourceIndex) => sourceIndex);
     return order.sort((left, right) => sizes[left]! - sizes[right]!);
   }
 
   #set(sourceIndex: number, ref: Ref): void {
     this.#refs[sourceIndex] = ref;
-    if (ref !== 0) this.#sizes[sourceIndex] = this.openBase(sourceIndex).count;
+    this.#sizes[sourceIndex] = ref === 0 ? 0 : this.openBase(sourceIndex).count;
   }
 }

@@ -86,15 +86,11 @@ function spop(context: CommandContext, args: Args, reply: ReplyWriter): void {
   if (set === null) return;
   expectWork(context, Math.min(count, set.count));
   if (count > 0 && count < set.count) removeExpiredMembers(context, set);
-  if (!hasCount) popOne(context, args, set, reply);
-  else if (count >= set.count) popAll(context, set, reply);
-  else popSome(context, args, set, count, reply);
-  context.events?.modified(1);
-}
-
-function popOne(context: CommandContext, args: Args, set: SetValue, reply: ReplyWriter): void {
-  if (set.seekIndex(randomIndex(context, set.count))) popCurrent(context, args, set, reply);
+  if (hasCount && count >= set.count) popAll(context, set, reply);
+  else if (hasCount) popSome(context, args, set, count, reply);
+  else if (set.seekIndex(randomIndex(context, set.count))) popCurrent(context, args, set, reply);
   else reply.nil();
+  context.events?.modified(1);
 }
 
 function popCurrent(

@@ -1,5 +1,5 @@
 // ZADD and ZINCRBY, which set the scores of members. GEOADD uses the same code.
-import type { SortedSetValue } from "../../storage/values.ts";
+import { BUILT_COUNT_MIN, type SortedSetValue } from "../../storage/values.ts";
 import type { Args } from "../../resp/args.ts";
 import type { ReplyWriter } from "../../resp/reply-writer.ts";
 import type { CommandContext, DataCommand } from "../command.ts";
@@ -113,6 +113,11 @@ export function addMembers(
     return;
   }
   const { nx, xx, gt, lt, ch } = options;
+  if (count >= BUILT_COUNT_MIN && !xx && set.count === 0 && set.sortNames(args, first, step)) {
+    set.build(scores);
+    context.events?.modified(1);
+    return reply.integer(count);
+  }
   const isPlain = !nx && !xx && !gt && !lt && !ch;
   set.expectNames(args, first, step);
   let changed = 0;

@@ -148,7 +148,7 @@ function combineHandler(
       reply.error(keys);
       return;
     }
-    const weights = Array.from(keys, () => 1);
+    const weights = keys.map(() => 1);
     const options: CombineOptions = { weights, aggregate: "sum", withScores: false, limit: 0 };
     const error = readOptions(args, countAt + keys.length + 1, operation, output, options);
     if (error !== undefined) {
@@ -171,7 +171,8 @@ function combineHandler(
       reply.integer(Math.min(members.count, limit));
       return;
     }
-    members.sort();
+    // The memory engine sorts the members itself when it builds a key.
+    if (output === "reply" || context.keyspace.disk !== null) members.sort();
     if (output === "reply") {
       replyMembers(members, options.withScores, reply);
       return;

@@ -1,13 +1,18 @@
 // Computes the union, intersection and difference of sorted sets and sets, and collects the result
 // in a list.
 import { RecordType } from "../../storage/keyspace.ts";
+import { NAME_HASH_BYTES } from "../../storage/collections/hashed-collection.ts";
+import { SearchKey } from "../../storage/collections/search-key.ts";
+import type { Tree } from "../../storage/collections/tree.ts";
+import { halfSipHash13 } from "../../storage/tables/half-sip-hash.ts";
 import type { SetValue, SortedSetValue } from "../../storage/values.ts";
 import type { Args } from "../../resp/args.ts";
 import type { ReplyWriter } from "../../resp/reply-writer.ts";
 import { findKey } from "../arguments.ts";
 import type { CommandContext } from "../command.ts";
 import { rejectExcessiveWork } from "../work.ts";
-import { MemberIndex, ScoredMemberList } from "./scored-member-list.ts";
+import { MemberIndex } from "../sets/member-list.ts";
+import { ScoredMemberList } from "./scored-member-list.ts";
 
 /** The number of members that are copied from the first set before they are filtered. */
 const CHUNK_MEMBERS = 1024;
@@ -36,6 +41,7 @@ interface WeightedKey {
 }
 
 const SET_SCORE = 1;
+const target = new SearchKey(NAME_HASH_BYTES);
 
 /** Whether a record of this type can be a source, that is, whether it is a set or a sorted set. */
 export function isSourceType(type: number): boolean {
@@ -50,13 +56,17 @@ class SourceCursor {
   readonly #poolIndex: number;
   #members: SetValue | SortedSetValue | undefined;
   #sorted: SortedSetValue | undefined;
+  /** Replaces `#members` if the source is read in the order of hashes, which all sources share. */
+  tree: Tree | null = null;
+  /** The hash of the last search in `tree`. */
+  #lastHash = Infinity;
 
   constructor(poolIndex: number) {
     this.#poolIndex = poolIndex;
   }
 
   /** Opens the key in an argument, which must be a set, a sorted set or missing. */
-  open(context: CommandContext, args: Args, index: number): void {
+  open(context: CommandContext, args: Args, index: number, merges = false): void {
     const { keyspace, database } = context;
     const ref = findKey(context, args, index);
     const isSet = ref !== 0 && keyspace.typeOf(ref) === RecordType.set;
@@ -64,6 +74,8 @@ class SourceCursor {
     this.#members = this.#sorted ?? keyspace.sets.get(this.#poolIndex);
     const { bytes, view } = args;
     this.#members.open(database, bytes, view, args.offset(index), args.length(index), ref);
+    this.tree = merges ? this.#members.treeToMerge : null;
+    this.#lastHash = Infinity;
   }
 
   get count(): number {
@@ -71,36 +83,48 @@ class SourceCursor {
   }
 
   get score(): number {
-    return this.#sorted === undefined ? SET_SCORE : this.#sorted.score;
+    if (this.#sorted === undefined) return SET_SCORE;
+    if (this.tree === null) return this.#sorted.score;
+    return this.tree.entries.view.getFloat64(this.tree.entries.valueAt);
   }
 
   first(): boolean {
-    return this.#members!.first();
+    this.tree?.first();
+    return this.tree !== null || this.#members!.first();
   }
 
   next(): boolean {
-    return this.#members!.next();
+    return this.tree?.next() ?? this.#members!.next();
   }
 
-  /** Moves the cursor to a member of `list`. Returns false if this source does not contain it. */
+  /** Moves to a member of `list`, if this source has it. With `tree`, its hash must precede it. */
   find(list: ScoredMemberList, position: number): boolean {
-    return this.#members!.find(list.bytes, list.view, list.offset(position), list.length(position));
+    const [{ tree }, { bytes, view }, offset] = [this, list, list.offset(position)];
+    if (tree === null) return this.#members!.find(bytes, view, offset, list.length(position));
+    const hash = view.getUint32(offset - NAME_HASH_BYTES);
+    target.set(hash, 0, bytes, view, offset, list.length(position));
+    const continues = hash > this.#lastHash;
+    this.#lastHash = hash;
+    if (continues && tree.entries.searchFrom(tree.entries.at, target)) return true;
+    return (!continues || tree.entries.isAtEnd) && tree.seek(target);
   }
 
-  /** Appends the current member to `list` with the given score. */
+  /** Appends the current member to `list` with a score. With `tree`, its hash precedes it. */
   copyTo(list: ScoredMemberList, score: number): void {
+    if (this.tree !== null) {
+      const { bytes, view, keyAt, keyLength } = this.tree.entries;
+      return list.add(score, bytes, view, keyAt, keyLength, NAME_HASH_BYTES);
+    }
     const { bytes, view, memberOffset, memberLength } = this.#members!;
     this.#members!.reportCopy();
     list.add(score, bytes, view, memberOffset, memberLength);
   }
 
-  /**
-   * Returns the current member's position in an indexed list, or -1 if the list does not contain
-   * it.
-   */
-  positionIn(index: MemberIndex): number {
+  /** Calls `MemberIndex.findOrAdd` for the current member. */
+  positionIn(index: MemberIndex, seed: number): number {
     const { bytes, view, memberOffset, memberLength } = this.#members!;
-    return index.find(bytes, view, memberOffset, memberLength);
+    const hash = halfSipHash13(view, memberOffset, memberLength, seed, seed) >>> 0;
+    return index.findOrAdd(hash, bytes, memberOffset, memberLength);
   }
 }
 
@@ -154,18 +178,15 @@ function unite(
   aggregate: ScoreAggregate,
 ): void {
   const total = inputs.reduce((sum, { count }) => sum + count, 0);
-  const index = new MemberIndex(members, total, context.random32(), context.random32());
+  const index = new MemberIndex(members, total, context.random32());
+  const seed = context.random32() | 0;
   for (const input of inputs) {
     first.open(context, args, input.index);
     for (let more = first.first(); more; more = first.next()) {
       const score = scoreOf(first.score, input, aggregate);
-      const position = first.positionIn(index);
-      if (position === -1) {
-        first.copyTo(members, score);
-        index.addLast();
-      } else {
-        members.setScore(position, aggregated(members.score(position), score, aggregate));
-      }
+      const position = first.positionIn(index, seed);
+      if (position === -1) first.copyTo(members, score);
+      else members.scores[position] = aggregated(members.score(position), score, aggregate);
     }
   }
 }
@@ -183,19 +204,18 @@ function intersectOrSubtract(
 ): void {
   const [start, ...others] = inputs;
   const isDifference = combination.operation === "difference";
-  first.open(context, args, start!.index);
+  first.open(context, args, start!.index, others.length > 0);
   let more = first.first();
   while (more && members.count < countMax) {
     const from = members.count;
     for (let left = CHUNK_MEMBERS; more && left > 0; left--) {
-      const score = scoreOf(first.score, start!, combination.aggregate);
-      first.copyTo(members, isDifference ? first.score : score);
+      const { score } = first;
+      first.copyTo(members, isDifference ? score : scoreOf(score, start!, combination.aggregate));
       more = first.next();
     }
     for (const input of others) {
-      other.open(context, args, input.index);
-      if (isDifference) filterMembers(from, input, undefined);
-      else filterMembers(from, input, combination.aggregate);
+      other.open(context, args, input.index, first.tree !== null);
+      filterMembers(from, input, isDifference ? undefined : combination.aggregate);
     }
   }
 }
@@ -216,7 +236,7 @@ function filterMembers(
     if (aggregate !== undefined) {
       // As in Redis, infinity times 0 is NaN here, which makes the sum 0.
       const score = aggregate === "count" ? input.weight : other.score * input.weight;
-      members.setScore(position, aggregated(members.score(position), score, aggregate));
+      members.scores[position] = aggregated(members.score(position), score, aggregate);
     }
     members.move(position, kept++);
   }
@@ -225,11 +245,8 @@ function filterMembers(
 
 /** Returns the contribution of a member's score in one set to the result. */
 function scoreOf(score: number, { weight }: WeightedKey, aggregate: ScoreAggregate): number {
-  return aggregate === "count" ? weight : weighted(score, weight);
-}
-
-/** As in Redis, infinity times 0 is 0. Adding 0 converts -0 to 0. */
-function weighted(score: number, weight: number): number {
+  if (aggregate === "count") return weight;
+  // As in Redis, infinity times 0 is 0. Adding 0 converts -0 to 0.
   const product = score * weight;
   return Number.isNaN(product) ? 0 : product + 0;
 }

@@ -98,8 +98,10 @@ export function storeMembers(
   const { bytes, view, count } = members;
   if (count === 0) return context.events?.stored(index);
   const set = openSortedSet(context, args, index, 0);
-  for (let place = 0; place < count; place++) {
-    set.put(members.score(place), bytes, view, members.offset(place), members.length(place));
+  if (set.sortNames(members, 0, 1)) set.build(members.scores);
+  else {
+    for (let place = 0; place < count; place++)
+      set.put(members.score(place), bytes, view, members.offset(place), members.length(place));
   }
   context.events?.stored(index);
 }

@@ -2,7 +2,8 @@
 // indexes in O(log n).
 import type { SortedSetValue } from "../../storage/values.ts";
 import type { Args } from "../../resp/args.ts";
-import { integerArgument } from "../arguments.ts";
+import { integerArgument, rangeStart } from "../arguments.ts";
+import { rangeTo } from "../lists/open-list.ts";
 import { NOT_AN_INTEGER } from "../errors.ts";
 import { type ScoreBound, scoreBoundArgument } from "./scores.ts";
 
@@ -71,19 +72,14 @@ export function rangeArguments(
  */
 export function locate(set: SortedSetValue, range: SortedSetRange, args: Args): IndexSpan {
   if (set.count === 0) return EMPTY;
-  if (range.kind === "rank") return locateRanks(set.count, range.start, range.stop);
+  if (range.kind === "rank")
+    return span(rangeStart(range.start, set.count), rangeTo(range.stop, set.count) + 1);
   if (range.kind === "score") {
     const from = indexOfScore(set, range.min.score, range.min.isExclusive);
     return span(from, indexOfScore(set, range.max.score, !range.max.isExclusive));
   }
   const from = indexOfBound(set, range.min, range.min.isExclusive, args);
   return span(from, indexOfBound(set, range.max, !range.max.isExclusive, args));
-}
-
-function locateRanks(count: number, start: number, stop: number): IndexSpan {
-  const from = Math.max(0, start < 0 ? count + start : start);
-  const last = Math.min(count - 1, stop < 0 ? count + stop : stop);
-  return span(from, last + 1);
 }
 
 function span(from: number, to: number): IndexSpan {

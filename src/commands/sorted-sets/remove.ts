@@ -76,8 +76,9 @@ function zrem(context: CommandContext, args: Args, reply: ReplyWriter): void {
   const set = editSortedSet(context, args, 1, reply);
   if (set === undefined) return;
   set.expectNames(args, 2);
-  let removed = 0;
-  for (let index = 2; index < args.count && set.count > 0; index++) {
+  const swept = args.count > 3 ? set.removeNames(args, 2) : -1;
+  let removed = Math.max(swept, 0);
+  for (let index = swept < 0 ? 2 : args.count; index < args.count && set.count > 0; index++) {
     if (!findMember(set, args, index)) continue;
     set.remove();
     removed++;

@@ -1,8 +1,7 @@
 // Parses and formats the scores of sorted sets, with the same syntax as Redis.
 import type { Args } from "../../resp/args.ts";
-import { parseDouble, parseShortDecimal } from "../sorting/parse-double.ts";
+import { INFINITE, parseDouble, parseShortDecimal } from "../sorting/parse-double.ts";
 
-const INFINITE = /^[+-]?inf(?:inity)?$/i;
 /** Matches a number whose digits before the exponent are all 0. */
 const ZERO = /^[+-]?(?:0[xX][0.]*(?:[pP]|$)|[0.]*(?:[eE]|$))/;
 /** Matches leading whitespace, which C's `strtod` skips, or a NUL byte, at which it stops. */

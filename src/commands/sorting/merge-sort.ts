@@ -11,7 +11,7 @@ export function sortIndexes(
   compare: (left: number, right: number) => number,
 ): Uint32Array {
   let from: Uint32Array = indexesBelow(count);
-  let to: Uint32Array = new Uint32Array(count);
+  let to: Uint32Array = briefWords(count);
   for (let width = 1; width < count; width *= 2) {
     for (let low = 0; low < count; low += width * 2) {
       const middle = Math.min(low + width, count);
@@ -25,7 +25,7 @@ export function sortIndexes(
 }
 
 /** The minimum number of candidates to collect before selecting the first ones among them. */
-const CANDIDATES_MIN = 1024;
+const CANDIDATES_MIN = 32;
 
 /**
  * Returns the first `wanted` indexes of {@link sortIndexes}. If only a few are needed, most of the
@@ -38,7 +38,7 @@ export function firstSortedIndexes(
 ): Uint32Array {
   const capacity = Math.max(wanted * 2, CANDIDATES_MIN);
   if (wanted === 0 || capacity >= count) return sortIndexes(count, compare).subarray(0, wanted);
-  const candidates = new Uint32Array(capacity);
+  const candidates = briefWords(capacity);
   let filled = 0;
   // The last index of the current selection. An index that does not sort before it is skipped.
   let last = -1;
@@ -61,16 +61,23 @@ function keepFirst(
   wanted: number,
   compare: (left: number, right: number) => number,
 ): number {
-  const indexes = candidates.slice(0, filled);
+  const indexes = briefWords(candidates.length);
+  indexes.set(candidates);
   const order = sortIndexes(filled, (left, right) => compare(indexes[left]!, indexes[right]!));
   const kept = Math.min(filled, wanted);
   for (let at = 0; at < kept; at++) candidates[at] = indexes[order[at]!]!;
   return kept;
 }
 
+/** Returns uninitialized words for one command. Node's pool is much faster than a new buffer. */
+export function briefWords(count: number): Uint32Array {
+  const { buffer, byteOffset } = Buffer.allocUnsafe(count * Uint32Array.BYTES_PER_ELEMENT);
+  return new Uint32Array(buffer, byteOffset, count);
+}
+
 /** Returns the indexes 0 to count - 1 in ascending order. */
 export function indexesBelow(count: number): Uint32Array {
-  const indexes = new Uint32Array(count);
+  const indexes = briefWords(count);
   for (let index = 0; index < count; index++) indexes[index] = index;
   return indexes;
 }
@@ -84,14 +91,12 @@ function merge(
   end: number,
   compare: (left: number, right: number) => number,
 ): void {
-  if (middle === end || compare(from[middle - 1]!, from[middle]!) <= 0) {
-    to.set(from.subarray(low, end), low);
-    return;
-  }
+  const isSorted = middle === end || compare(from[middle - 1]!, from[middle]!) <= 0;
   let left = low;
   let right = middle;
   for (let at = low; at < end; at++) {
-    const takesRight = left === middle || (right < end && compare(from[left]!, from[right]!) > 0);
+    const takesRight =
+      left === middle || (!isSorted && right < end && compare(from[left]!, from[right]!) > 0);
     to[at] = takesRight ? from[right++]! : from[left++]!;
   }
 }

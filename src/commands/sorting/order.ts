@@ -1,8 +1,9 @@
 // Orders the elements for SORT, by their own values or by the weights that BY looks up, either as
 // numbers or as bytes.
 import { compareBytes } from "../../base/bytes.ts";
+import { leadingWord, ORDER_BIT } from "../../storage/collections/search-key.ts";
 import { parseDouble } from "./parse-double.ts";
-import { firstSortedIndexes } from "./merge-sort.ts";
+import { briefWords, firstSortedIndexes } from "./merge-sort.ts";
 import type { SortPattern } from "./sort-pattern.ts";
 import { RangeList } from "./range-list.ts";
 
@@ -27,7 +28,13 @@ export function sortedByBytes(
   const weights = by === null ? elements : weightsOf(elements, by);
   const firsts = by === null ? null : firstsOfLongWeights(weights);
   const ranks = firsts && ranksOf(weights, firsts);
+  // The first four bytes decide most comparisons.
+  const words = briefWords(weights.count);
+  for (let at = 0; at < weights.count; at++)
+    words[at] =
+      leadingWord(weights.viewAt(at), weights.offsetAt(at), weights.lengthAt(at), 0) ^ ORDER_BIT;
   return firstSortedIndexes(weights.count, wanted, (left, right) => {
+    if (words[left] !== words[right]) return words[left]! < words[right]! ? -direction : direction;
     const areRanked = ranks !== null && ranks[left]! > 0 && ranks[right]! > 0;
     const order = areRanked ? ranks[left]! - ranks[right]! : compareRanges(weights, left, right);
     return direction * order;
@@ -78,7 +85,8 @@ export function sortedByNumber(
 ): Uint32Array | null {
   const weights = by === null ? elements : weightsOf(elements, by);
   const { count } = weights;
-  const numbers = new Float64Array(count);
+  const { buffer, byteOffset } = briefWords(2 * count);
+  const numbers = new Float64Array(buffer, byteOffset, count).fill(0);
   const firsts = by === null ? null : firstsOfLongWeights(weights);
   for (let index = 0; index < count; index++) {
     if (weights.isMissing(index)) continue;
@@ -96,13 +104,13 @@ export function sortedByNumber(
     const difference = numbers[left]! - numbers[right]!;
     // The difference of two equal infinities is NaN.
     const isTie = difference === 0 || Number.isNaN(difference);
-    return direction * (isTie ? compareRanges(elements, left, right) : difference);
+    return direction * (isTie ? compareRanges(elements, left, right) : difference < 0 ? -1 : 1);
   });
 }
 
 /** Looks up the weight of each element with the BY pattern. */
 function weightsOf(elements: RangeList, by: SortPattern): RangeList {
-  const weights = new RangeList(elements.losesMissingValues);
+  const weights = new RangeList(elements.losesMissingValues, elements.count);
   by.prefetch?.(elements);
   for (let index = 0; index < elements.count; index++) {
     if (by.findFor(elements, index)) weights.add(by.bytes, by.view, by.offset, by.length);

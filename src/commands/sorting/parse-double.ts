@@ -11,8 +11,8 @@ const ZERO_DIGIT = 0x30;
 const SHORT_DIGITS_MAX = 15;
 const POWERS: readonly number[] = Array.from({ length: SHORT_DIGITS_MAX + 1 }, (_, i) => 10 ** i);
 
-/** Longer texts are not accepted as numbers. Redis has no such limit. */
-const TEXT_BYTES_MAX: number = 5 * 1024 - 1;
+/** Longer texts are not accepted as numbers. Redis has this limit only for long doubles. */
+export const TEXT_BYTES_MAX: number = 5 * 1024 - 1;
 const NORMAL_MIN = 2 ** -1022;
 /** Large powers of two are applied in steps, each of which is exact. */
 const EXPONENT_STEP = 1000;
@@ -20,9 +20,9 @@ const EXPONENT_MAX = 100_000;
 
 const SPACE = /^[\t-\r ]+/;
 const DECIMAL = /^([+-]?(?=\.?[0-9])[0-9]*(?:\.[0-9]*)?)(?:[eE][+-]?[0-9]+)?$/;
-const HEXADECIMAL =
+export const HEXADECIMAL: RegExp =
   /^([+-]?)0[xX](?=\.?[0-9a-fA-F])([0-9a-fA-F]*)(?:\.([0-9a-fA-F]*))?(?:[pP]([+-]?[0-9]+))?$/;
-const INFINITE = /^([+-]?)inf(?:inity)?$/i;
+export const INFINITE: RegExp = /^([+-]?)inf(?:inity)?$/i;
 
 /**
  * A fast path for the most common syntax: up to 15 digits, with an optional minus sign and point.

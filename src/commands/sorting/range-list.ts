@@ -1,7 +1,9 @@
 // A list of byte ranges in the keyspace or in arguments, so that SORT does not have to copy values.
 import { viewOf } from "../../base/bytes.ts";
+import { briefWords } from "./merge-sort.ts";
 
 const INITIAL_COUNT = 64;
+const RANGE_WORDS = 3;
 /** The length that marks a missing value. */
 const MISSING = -1;
 const NO_BYTES = new Uint8Array(0);
@@ -19,9 +21,7 @@ export class RangeList {
   readonly #views: DataView[] = [];
   readonly #numbers = new Map<Uint8Array, number>();
   /** The buffer number, offset and length of each range. */
-  #bufferNumbers = new Uint32Array(INITIAL_COUNT);
-  #offsets = new Uint32Array(INITIAL_COUNT);
-  #lengths = new Int32Array(INITIAL_COUNT);
+  #words: Uint32Array;
 
   /**
    * Up to release 0.3.0, a missing value at index 64, 128, 256 and so on counted as an empty
@@ -29,68 +29,62 @@ export class RangeList {
    */
   readonly losesMissingValues: boolean;
 
-  constructor(losesMissingValues: boolean) {
+  constructor(losesMissingValues: boolean, capacity: number = INITIAL_COUNT) {
     this.losesMissingValues = losesMissingValues;
+    this.#words = briefWords(Math.max(capacity, 1) * RANGE_WORDS);
   }
 
   add(bytes: Uint8Array, view: DataView, offset: number, length: number): void {
-    const index = this.#next();
-    this.#bufferNumbers[index] = this.#numberOf(bytes, view);
-    this.#offsets[index] = offset;
-    this.#lengths[index] = length;
+    const last = this.#bytes.length - 1;
+    const isLast = last >= 0 && this.#bytes[last] === bytes;
+    this.#push(isLast ? last : this.#numberOf(bytes, view), offset, length);
     this.byteCount += length;
   }
 
   /** Appends a marker for a missing value. */
   addMissing(): void {
-    if (this.losesMissingValues && this.count === this.#lengths.length) {
-      this.add(NO_BYTES, viewOf(NO_BYTES), 0, 0);
-      return;
-    }
-    const index = this.#next();
-    this.#lengths[index] = MISSING;
+    const { count } = this;
+    const isLost = this.losesMissingValues && count >= INITIAL_COUNT && (count & (count - 1)) === 0;
+    if (isLost) this.add(NO_BYTES, viewOf(NO_BYTES), 0, 0);
+    else this.#push(0, 0, MISSING);
   }
 
   isMissing(index: number): boolean {
-    return this.#lengths[index] === MISSING;
+    return this.lengthAt(index) === MISSING;
   }
 
   bytesAt(index: number): Uint8Array {
-    return this.#bytes[this.#bufferNumbers[index]!]!;
+    return this.#bytes[this.#words[index * RANGE_WORDS]!]!;
   }
 
   viewAt(index: number): DataView {
-    return this.#views[this.#bufferNumbers[index]!]!;
+    return this.#views[this.#words[index * RANGE_WORDS]!]!;
   }
 
   offsetAt(index: number): number {
-    return this.#offsets[index]!;
+    return this.#words[index * RANGE_WORDS + 1]!;
   }
 
   lengthAt(index: number): number {
-    return this.#lengths[index]!;
+    return this.#words[index * RANGE_WORDS + 2]! | 0;
   }
 
   /** Returns a text that is the same for two ranges only if they are the same bytes in memory. */
   placeAt(index: number): string {
-    return `${this.#bufferNumbers[index]} ${this.#offsets[index]} ${this.#lengths[index]}`;
+    return `${this.#words[index * RANGE_WORDS]} ${this.offsetAt(index)} ${this.lengthAt(index)}`;
   }
 
-  #next(): number {
-    if (this.count === this.#lengths.length) this.#grow();
-    return this.count++;
-  }
-
-  #grow(): void {
-    const bufferNumbers = new Uint32Array(this.count * 2);
-    const offsets = new Uint32Array(this.count * 2);
-    const lengths = new Int32Array(this.count * 2);
-    bufferNumbers.set(this.#bufferNumbers);
-    offsets.set(this.#offsets);
-    lengths.set(this.#lengths);
-    this.#bufferNumbers = bufferNumbers;
-    this.#offsets = offsets;
-    this.#lengths = lengths;
+  #push(buffer: number, offset: number, length: number): void {
+    const at = this.count++ * RANGE_WORDS;
+    let words = this.#words;
+    if (at === words.length) {
+      this.#words = briefWords(at * 2);
+      this.#words.set(words);
+      words = this.#words;
+    }
+    words[at] = buffer;
+    words[at + 1] = offset;
+    words[at + 2] = length;
   }
 
   #numberOf(bytes: Uint8Array, view: DataView): number {

@@ -1,6 +1,5 @@
 // SORT and SORT_RO, which sort the elements of a list, set or sorted set and return or store them.
 import { limits } from "../../base/limits/limits.ts";
-import { copyBytes, viewOf } from "../../base/bytes.ts";
 import { RecordType, type Ref } from "../../storage/keyspace.ts";
 import type { SetValue, SortedSetValue } from "../../storage/values.ts";
 import type { Args } from "../../resp/args.ts";
@@ -11,6 +10,8 @@ import { defineCommands } from "../define.ts";
 import { NOT_AN_INTEGER, SYNTAX_ERROR, TOO_LONG, WRONG_TYPE } from "../errors.ts";
 import { commandSupports } from "../../base/features.ts";
 import { ascendingMembers } from "../sets/integer-order.ts";
+import { MemberList } from "../sets/member-list.ts";
+import { NO_BYTES, NO_VIEW } from "../rdb/byte-range.ts";
 import { expectWork } from "../work.ts";
 import { indexesBelow } from "./merge-sort.ts";
 import { type Direction, sortedByBytes, sortedByNumber } from "./order.ts";
@@ -23,6 +24,9 @@ const TOO_MANY = "ERR too many elements to sort: at most 16777216";
  * The maximum number of elements to sort, and of results. It needs about 500 MiB of working memory.
  */
 const COUNT_MAX: number = 2 ** 24;
+
+/** The copies of the results of STORE, valid only within one command. */
+const stored = new MemberList();
 
 const SYNTAX =
   "key [BY by-pattern:pattern] [LIMIT offset:integer count:integer] " +
@@ -191,7 +195,7 @@ function resultsOf(
   gets: readonly SortPattern[],
 ): RangeList | string {
   if (wanted.length * gets.length > COUNT_MAX) return TOO_MANY;
-  const results = new RangeList(elements.losesMissingValues);
+  const results = new RangeList(elements.losesMissingValues, wanted.length);
   for (const get of gets) get.prefetch?.(elements, wanted);
   for (let at = 0; at < wanted.length; at++) {
     const place = wanted[at]!;
@@ -229,35 +233,23 @@ function store(
   reply: ReplyWriter,
 ): void {
   // Copy the results first, because the first write can invalidate their sources.
-  const copy = copyOf(results);
-  const view = viewOf(copy);
-  clearDestination(context, args, index, results.count);
-  const list = openValue(context.keyspace.lists, context, args, index, 0);
-  let from = 0;
-  for (let place = 0; place < results.count; place++) {
+  stored.clear(results.byteCount);
+  for (let at = 0; at < results.count; at++) {
     // A value that GET did not find is stored as an empty string.
-    const length = Math.max(0, results.lengthAt(place));
-    list.seekEnd();
-    list.insert(copy, view, from, length);
-    from += length;
+    if (results.isMissing(at)) stored.append(NO_BYTES, NO_VIEW, 0, 0);
+    else
+      stored.append(
+        results.bytesAt(at),
+        results.viewAt(at),
+        results.offsetAt(at),
+        results.lengthAt(at),
+      );
   }
+  clearDestination(context, args, index, results.count);
+  openValue(context.keyspace.lists, context, args, index, 0).pushAll(stored, 0);
+  stored.clear();
   context.events?.stored(index);
   reply.integer(results.count);
-}
-
-/** Concatenates the bytes of all ranges. */
-function copyOf(ranges: RangeList): Uint8Array {
-  const copy = new Uint8Array(ranges.byteCount);
-  const view = viewOf(copy);
-  let at = 0;
-  for (let place = 0; place < ranges.count; place++) {
-    if (ranges.isMissing(place)) continue;
-    const bytes = ranges.bytesAt(place);
-    const length = ranges.lengthAt(place);
-    copyBytes(bytes, ranges.viewAt(place), ranges.offsetAt(place), copy, view, at, length);
-    at += length;
-  }
-  return copy;
 }
 
 function isSortable(type: number): boolean {
@@ -292,7 +284,7 @@ function elementsOf(
   const integers = "score" in value ? null : ascendingMembers(context, value);
   if (integers !== null) {
     for (let at = 0; at < integers.count; at++) {
-      elements.add(integers.bytes, integers.view, integers.offsetOf(at), integers.lengthOf(at));
+      elements.add(integers.bytes, integers.view, integers.offset(at), integers.length(at));
     }
     return elements;
   }

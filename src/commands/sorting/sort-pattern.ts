@@ -31,7 +31,7 @@ export class SortPattern extends ByteRange {
   readonly #fieldLength: number;
   readonly #isElement: boolean;
   readonly #isInMemory: IsInMemory | null;
-  #name: Uint8Array = new Uint8Array(INITIAL_NAME_BYTES);
+  #name: Uint8Array = Buffer.allocUnsafe(INITIAL_NAME_BYTES);
   #nameView: DataView = viewOf(this.#name);
 
   /**
@@ -49,7 +49,7 @@ export class SortPattern extends ByteRange {
     const nul = pattern.indexOf(0);
     const text = nul === -1 ? pattern : pattern.subarray(0, nul);
     const star = text.indexOf(STAR);
-    const arrow = Buffer.from(text).indexOf(ARROW, star + 1);
+    const arrow = text.includes(ARROW[0]!) ? Buffer.from(text).indexOf(ARROW, star + 1) : -1;
     const hasField = star !== -1 && arrow !== -1 && arrow + ARROW.length < text.length;
     const offset = args.offset(index);
     const end = offset + pattern.length;

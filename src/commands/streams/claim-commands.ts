@@ -9,9 +9,9 @@ import { ConsumerGroup, RELEASED } from "./consumer-group.ts";
 import { intervalArgument, isIdArgument, replyId } from "./id-text.ts";
 import { Int64 } from "./int64.ts";
 import { PendingEntries } from "./pending-entries.ts";
-import { INVALID_ID, noGroup, argumentForError } from "./stream-errors.ts";
+import { INVALID_ID, argumentForError } from "./stream-errors.ts";
 import { IdList, StreamId } from "./stream-id.ts";
-import { openStream, StreamCursor } from "./stream-cursor.ts";
+import { StreamCursor } from "./stream-cursor.ts";
 
 export const claimCommands: readonly DataCommand[] = defineCommands("stream", [
   {
@@ -83,15 +83,6 @@ interface ClaimOptions {
   idsOnly: boolean;
 }
 
-/** Opens the stream and finds the group. On failure, replies with an error and returns false. */
-function openGroup(context: CommandContext, args: Args, reply: ReplyWriter): boolean {
-  const ref = findKey(context, args, 1);
-  if (!openStream(stream, context, args, 1, ref, reply)) return false;
-  if (group.find(args, 2)) return true;
-  reply.error(noGroup(args, 1, 2));
-  return false;
-}
-
 /** Returns the min-idle-time with default options, or replies with an error and returns null. */
 function parseMinIdle(
   { nowMs }: CommandContext,
@@ -108,7 +99,7 @@ function parseMinIdle(
 }
 
 function xclaim(context: CommandContext, args: Args, reply: ReplyWriter): void {
-  if (!openGroup(context, args, reply)) return;
+  if (!group.open(context, args, findKey(context, args, 1), reply)) return;
   const options = parseMinIdle(context, args, "XCLAIM", reply);
   if (options === null) return;
   requestedIds.clear();
@@ -256,7 +247,7 @@ function xautoclaim(context: CommandContext, args: Args, reply: ReplyWriter): vo
     }
     options.idsOnly = true;
   }
-  if (!openGroup(context, args, reply)) return;
+  if (!group.open(context, args, findKey(context, args, 1), reply)) return;
   const isNewConsumer = group.touchConsumer(args, 3, context.nowMs, false);
   claimFrom(context, options, countMax);
   markActive(args, context.nowMs);

@@ -2,10 +2,13 @@
 // position. Its pending entries are in pending-entries.ts. See docs/internals/stream-format.md.
 import type { Args } from "../../resp/args.ts";
 import type { ReplyWriter } from "../../resp/reply-writer.ts";
+import type { Ref } from "../../storage/keyspace.ts";
+import type { CommandContext } from "../command.ts";
+import { noGroup } from "./stream-errors.ts";
 import { Int64 } from "./int64.ts";
 import { GroupSection, ClaimQueue, StreamMapKey, varNumberAt } from "./stream-map-key.ts";
 import { StreamId } from "./stream-id.ts";
-import type { StreamCursor } from "./stream-cursor.ts";
+import { openStream, type StreamCursor } from "./stream-cursor.ts";
 
 /**
  * The stored group: number, last ID, entries read, and an extra byte if `hasDeliveredQueue` is set.
@@ -58,6 +61,14 @@ export class ConsumerGroup {
     if (!key.seek(value)) return false;
     this.readMetadata();
     return true;
+  }
+
+  /** Opens the stream in argument 1 and finds the group in argument 2, or replies with an error. */
+  open(context: CommandContext, args: Args, ref: Ref, reply: ReplyWriter): boolean {
+    if (!openStream(this.stream, context, args, 1, ref, reply)) return false;
+    if (this.find(args, 2)) return true;
+    reply.error(noGroup(args, 1, 2));
+    return false;
   }
 
   /** Loads the group at the stream's cursor. */
@@ -121,8 +132,7 @@ export class ConsumerGroup {
 
   get consumerCount(): number {
     const { number, stream } = this;
-    const end = stream.key.section(number, GroupSection.consumerNames).rank(stream.value);
-    return end - stream.key.section(number, GroupSection.consumers).rank(stream.value);
+    return stream.key.section(number, GroupSection.consumers).countPrefixed(stream.value);
   }
 
   /** Loads the named consumer into `consumer`. Returns false if it does not exist. */

@@ -86,7 +86,7 @@ export class DelayedEntries {
     this.lastSequence = id.sequence;
     key.delayed(id);
     value.put(key.bytes, key.view, key.length, fieldValuesBytes(args, from));
-    writeFieldValues(value, args, from);
+    writeFieldValues(value, value.valueOffset, args, from);
     if (isFirst) value.updateDelayed(true);
   }
 

@@ -96,34 +96,31 @@ function parse({ semantics }: CommandContext, args: Args, from: number): string 
   return ids.count === 0 ? SYNTAX_ERROR : undefined;
 }
 
-function xdelex(context: CommandContext, args: Args, reply: ReplyWriter): void {
-  const error = parse(context, args, 2);
+/** Parses the arguments and opens the stream. Returns false after replying with an error. */
+function begin(context: CommandContext, args: Args, from: number, reply: ReplyWriter): boolean {
+  const error = parse(context, args, from);
   if (error !== undefined) {
     reply.error(error);
-    return;
+    return false;
   }
-  const ref = findKey(context, args, 1);
-  if (!openStream(stream, context, args, 1, ref, reply)) return;
+  if (!openStream(stream, context, args, 1, findKey(context, args, 1), reply)) return false;
   deletedIds.clear();
   references.load(context);
+  return true;
+}
+
+function xdelex(context: CommandContext, args: Args, reply: ReplyWriter): void {
+  if (!begin(context, args, 2, reply)) return;
   reply.array(ids.count);
   for (let position = 0; position < ids.count; position++) {
     ids.get(position, id);
-    reply.integer(ref === 0 ? NOT_FOUND : removeEntry(context));
+    reply.integer(stream.value.exists ? removeEntry(context) : NOT_FOUND);
   }
   finish(context, args);
 }
 
 function xackdel(context: CommandContext, args: Args, reply: ReplyWriter): void {
-  const error = parse(context, args, 3);
-  if (error !== undefined) {
-    reply.error(error);
-    return;
-  }
-  const ref = findKey(context, args, 1);
-  if (!openStream(stream, context, args, 1, ref, reply)) return;
-  deletedIds.clear();
-  references.load(context);
+  if (!begin(context, args, 3, reply)) return;
   const groupNumber = group.find(args, 2) ? group.number : 0;
   reply.array(ids.count);
   for (let position = 0; position < ids.count; position++) {

@@ -16,7 +16,7 @@ import {
 import { entrySupports, UPGRADE_REQUIRED } from "../../base/features.ts";
 import { contentIid } from "./content-iid.ts";
 import { DelayedEntries, isDelayedId } from "./delayed-entries.ts";
-import { idArgument, IdForm, idText, replyId } from "./id-text.ts";
+import { idArgument, idArguments, IdForm, idText, replyId } from "./id-text.ts";
 import { Int64 } from "./int64.ts";
 import { lastWrite } from "./last-write.ts";
 import { Producers, type IdempotentId } from "./producers.ts";
@@ -272,11 +272,7 @@ function xdel(context: CommandContext, args: Args, reply: ReplyWriter): void {
     reply.integer(0);
     return;
   }
-  ids.clear();
-  for (let index = 2; index < args.count; index++) {
-    if (!idArgument(args, index, id, reply)) return;
-    ids.push(id);
-  }
+  if (!idArguments(args, 2, ids, reply)) return;
   let removed = 0;
   for (let position = 0; position < ids.count; position++) {
     ids.get(position, id);

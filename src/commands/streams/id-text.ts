@@ -4,7 +4,7 @@ import type { Args } from "../../resp/args.ts";
 import type { ReplyWriter } from "../../resp/reply-writer.ts";
 import { writeInteger } from "../integers.ts";
 import { INVALID_ID } from "./stream-errors.ts";
-import type { StreamId } from "./stream-id.ts";
+import { type IdList, StreamId } from "./stream-id.ts";
 
 const MINUS = 0x2d;
 const PLUS = 0x2b;
@@ -94,6 +94,15 @@ export function idArgument(
   if (form === IdForm.whole) return true;
   reply.error(INVALID_ID);
   return false;
+}
+
+const listedId = new StreamId();
+
+/** Like {@link idArgument}, but sets `ids` to the arguments from `from` on. */
+export function idArguments(args: Args, from: number, ids: IdList, reply: ReplyWriter): boolean {
+  for (ids.clear(); from + ids.count < args.count; ids.push(listedId))
+    if (!idArgument(args, from + ids.count, listedId, reply)) return false;
+  return true;
 }
 
 /** Parses an ID argument into `id`, and returns whether it is valid. */

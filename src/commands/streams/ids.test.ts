@@ -1,6 +1,7 @@
 // Tests stream IDs as text, as numbers and as map keys, and tests varints and 64-bit counters.
 import * as fc from "fast-check";
-import { readVarint, varintBytes, varintEnd, writeVarint } from "./stream-cursor.ts";
+import { varintBytes, writeVarint } from "../../storage/collections/entry-cursor.ts";
+import { readVarint, varintEnd } from "./stream-cursor.ts";
 import { beforeEach, describe, expect, test } from "vitest";
 import { compareBytes } from "../../base/bytes.ts";
 import { argsOf } from "../testing/command-tester.ts";

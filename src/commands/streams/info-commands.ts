@@ -148,8 +148,9 @@ function replyCommonFields(nowMs: number, pairs: number, reply: ReplyWriter): vo
   const { duration, maxSize, added, duplicates } = producers.metadata;
   replyCount("idmp-duration", duration, reply);
   replyCount("idmp-maxsize", maxSize, reply);
-  replyCount("pids-tracked", [...producers.all(nowMs)].length, reply);
-  replyCount("iids-tracked", producers.iidCount(nowMs), reply);
+  const { exist } = producers;
+  replyCount("pids-tracked", exist ? [...producers.all(nowMs)].length : 0, reply);
+  replyCount("iids-tracked", exist ? producers.iidCount(nowMs) : 0, reply);
   reply.bulkText("iids-added");
   added.reply(reply);
   reply.bulkText("iids-duplicates");
@@ -178,7 +179,8 @@ function replyFullGroup(context: CommandContext, countMax: number, reply: ReplyW
   replyProgress(context, reply);
   replyCount("pel-count", pending.count, reply);
   replyCount("nacked-count", pending.countOf(RELEASED), reply);
-  collectPending(countMax);
+  walkedConsumer.number = group.number;
+  pending.list(ids, 0, countMax);
   replyPending(true, reply);
   reply.bulkText("consumers");
   reply.array(group.consumerCount);
@@ -196,32 +198,8 @@ function replyFullConsumer(countMax: number, reply: ReplyWriter): void {
   replyCount("seen-time", seenMs, reply);
   replyCount("active-time", activeMs, reply);
   replyCount("pel-count", pending.countOf(number), reply);
-  collectOwned(number, countMax);
+  pending.list(ids, number, countMax);
   replyPending(false, reply);
-}
-
-/** Collects the IDs of the group's first pending entries in `ids`. */
-function collectPending(countMax: number): void {
-  ids.clear();
-  id.setMin();
-  for (let more = pending.seek(id); more && ids.count < countMax; more = pending.isOnPending) {
-    pending.readId(id);
-    ids.push(id);
-    stream.value.next();
-  }
-}
-
-/** Collects the IDs of a consumer's first pending entries in `ids`. */
-function collectOwned(consumer: number, countMax: number): void {
-  ids.clear();
-  id.setMin();
-  let more = pending.seekOwned(consumer, id);
-  while (more && ids.count < countMax) {
-    pending.readOwnedId(id);
-    ids.push(id);
-    stream.value.next();
-    more = pending.isOnOwned(consumer);
-  }
 }
 
 /** Replies with the pending entries in `ids`. */
@@ -233,7 +211,7 @@ function replyPending(withConsumer: boolean, reply: ReplyWriter): void {
     pending.find(id);
     reply.array(withConsumer ? 4 : 3);
     replyId(id, reply);
-    if (withConsumer) group.replyConsumerName(pending.consumer, reply);
+    if (withConsumer) walkedConsumer.replyConsumerName(pending.consumer, reply);
     reply.integer(pending.timeMs);
     pending.deliveries.reply(reply);
   }

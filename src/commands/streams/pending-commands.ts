@@ -6,10 +6,9 @@ import type { CommandContext, DataCommand } from "../command.ts";
 import { defineCommands } from "../define.ts";
 import { NOT_AN_INTEGER, SYNTAX_ERROR } from "../errors.ts";
 import { ConsumerGroup, RELEASED } from "./consumer-group.ts";
-import { idArgument, intervalArgument, replyId } from "./id-text.ts";
+import { idArguments, intervalArgument, replyId } from "./id-text.ts";
 import { NameIterator } from "./name-iterator.ts";
 import { PendingEntries } from "./pending-entries.ts";
-import { noGroup } from "./stream-errors.ts";
 import { IdList, StreamId } from "./stream-id.ts";
 import { openStream, StreamCursor } from "./stream-cursor.ts";
 
@@ -69,11 +68,7 @@ function xack(context: CommandContext, args: Args, reply: ReplyWriter): void {
     reply.integer(0);
     return;
   }
-  ids.clear();
-  for (let index = 3; index < args.count; index++) {
-    if (!idArgument(args, index, id, reply)) return;
-    ids.push(id);
-  }
+  if (!idArguments(args, 3, ids, reply)) return;
   consumers.length = 0;
   // Use two passes, so that each stays within one key range of the map.
   for (let position = 0; position < ids.count; position++) {
@@ -128,11 +123,7 @@ function parseRange(args: Args, reply: ReplyWriter): boolean {
 function xpending(context: CommandContext, args: Args, reply: ReplyWriter): void {
   if (!parseRange(args, reply)) return;
   const ref = readKey(context, args, 1);
-  if (!openStream(stream, context, args, 1, ref, reply)) return;
-  if (!group.find(args, 2)) {
-    reply.error(noGroup(args, 1, 2));
-    return;
-  }
+  if (!group.open(context, args, ref, reply)) return;
   lookup.open(context, args, 1, ref);
   lookupGroup.number = group.number;
   if (args.count === 3) {
@@ -143,8 +134,8 @@ function xpending(context: CommandContext, args: Args, reply: ReplyWriter): void
     reply.array(0);
     return;
   }
-  if (consumerIndex === 0) findByGroup(context.nowMs);
-  else findByConsumer(context.nowMs);
+  const consumer = consumerIndex === 0 ? 0 : group.consumer.number;
+  pending.list(ids, consumer, countMax, start, end, (each) => isIdle(each, context.nowMs));
   replyFound(context.nowMs, reply);
 }
 
@@ -182,33 +173,10 @@ function replySummary(reply: ReplyWriter): void {
   }
 }
 
-/** Collects the IDs of the group's matching pending entries in `ids`. */
-function findByGroup(nowMs: number): void {
-  ids.clear();
-  for (let more = pending.seek(start); more && ids.count < countMax; more = pending.isOnPending) {
-    pending.readId(id);
-    if (id.compare(end) > 0) return;
-    pending.read();
-    if (isIdle(pending, nowMs)) ids.push(id);
-    stream.value.next();
-  }
-}
-
-/** Collects the IDs of one consumer's matching pending entries in `ids`. */
-function findByConsumer(nowMs: number): void {
-  ids.clear();
-  const { number } = group.consumer;
-  for (let more = pending.seekOwned(number, start); more && ids.count < countMax;) {
-    pending.readOwnedId(id);
-    if (id.compare(end) > 0) return;
-    if (idleMsMin === 0 || (lookupPending.find(id) && isIdle(lookupPending, nowMs))) ids.push(id);
-    stream.value.next();
-    more = pending.isOnOwned(number);
-  }
-}
-
-function isIdle(entry: PendingEntries, nowMs: number): boolean {
-  return idleMsMin === 0 || entry.consumer === RELEASED || nowMs - entry.timeMs >= idleMsMin;
+function isIdle(entryId: StreamId, nowMs: number): boolean {
+  if (idleMsMin === 0) return true;
+  if (!lookupPending.find(entryId)) return false;
+  return lookupPending.consumer === RELEASED || nowMs - lookupPending.timeMs >= idleMsMin;
 }
 
 function replyFound(nowMs: number, reply: ReplyWriter): void {
@@ -218,7 +186,7 @@ function replyFound(nowMs: number, reply: ReplyWriter): void {
     pending.find(id);
     reply.array(4);
     replyId(id, reply);
-    group.replyConsumerName(pending.consumer, reply);
+    lookupGroup.replyConsumerName(pending.consumer, reply);
     reply.integer(pending.consumer === RELEASED ? -1 : pending.idleMs(nowMs));
     pending.deliveries.reply(reply);
   }

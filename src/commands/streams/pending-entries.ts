@@ -19,6 +19,7 @@ const PENDING_BYTES = 20;
 const ORDINAL_BYTES = 8;
 const ID_BYTES = 16;
 const WORD = 0x1_0000_0000;
+export const FIRST_ID: StreamId = new StreamId();
 
 /**
  * An accessor for a group's pending entries, with the fields of the one that was loaded last. It
@@ -76,7 +77,7 @@ export class PendingEntries {
     const { number, stream, hasDeliveredQueue } = this.group;
     const { key, value } = stream;
     if (key.pending(number, id).seek(value) && this.#buildQueueKey()) this.#removeQueueKey();
-    this.#putFields(id, hasDeliveredQueue || this.consumer === RELEASED ? this.#enqueue(id) : 0);
+    this.putFields(id, hasDeliveredQueue || this.consumer === RELEASED ? this.#enqueue(id) : 0);
   }
 
   /** Increments the loaded entry's delivery count. The caller must then call `put`. */
@@ -171,21 +172,19 @@ export class PendingEntries {
   dequeue(id: StreamId): void {
     this.find(id);
     if (this.#buildQueueKey()) this.#removeQueueKey();
-    this.#putFields(id, 0);
+    this.putFields(id, 0);
   }
 
   /** Sets `ids` to the released entries, in the order in which they are claimed. */
   listReleased(ids: IdList): void {
     const all: { id: StreamId; position: StreamId }[] = [];
-    const from = new StreamId();
-    for (let more = this.seekOwned(RELEASED, from); more;) {
+    this.list(ids, RELEASED, Infinity);
+    for (let at = 0; at < ids.count; at++) {
       const [id, position] = [new StreamId(), new StreamId()];
-      this.readOwnedId(id);
+      ids.get(at, id);
       this.find(id);
       if (this.#buildQueueKey()) position.copy(this.#position);
       all.push({ id, position });
-      from.copy(id);
-      more = from.increment() && this.seekOwned(RELEASED, from);
     }
     ids.clear();
     for (const { id } of all.sort((left, right) => left.position.compare(right.position)))
@@ -246,8 +245,8 @@ export class PendingEntries {
     return true;
   }
 
-  /** @param ordinal The entry's ordinal in its claim queue, or 0 if it is not queued. */
-  #putFields(id: StreamId, ordinal: number): void {
+  /** Stores only the fields. `ordinal` is that in the entry's claim queue, or 0 if it has none. */
+  putFields(id: StreamId, ordinal: number): void {
     const { number, stream } = this.group;
     const { key, value } = stream;
     key.pending(number, id);
@@ -268,6 +267,30 @@ export class PendingEntries {
     const { number, stream } = this.group;
     stream.key.pending(number, id).seek(stream.value);
     return this.isOnPending;
+  }
+
+  /**
+   * Sets `ids` to the first pending entries from `start` to `end` that `accepts`, which gets the ID
+   * at the cursor. A `consumer` other than 0 selects its entries in the index by consumer.
+   */
+  list(
+    ids: IdList,
+    consumer: number,
+    countMax: number,
+    start: StreamId = FIRST_ID,
+    end?: StreamId,
+    accepts?: (id: StreamId) => boolean,
+  ): void {
+    const id = this.#position;
+    let more = consumer === 0 ? this.seek(start) : this.seekOwned(consumer, start);
+    for (ids.clear(); more && ids.count < countMax;) {
+      if (consumer === 0) this.readId(id);
+      else this.readOwnedId(id);
+      if (end !== undefined && id.compare(end) > 0) return;
+      if (accepts?.(id) !== false) ids.push(id);
+      this.group.stream.value.next();
+      more = consumer === 0 ? this.isOnPending : this.isOnOwned(consumer);
+    }
   }
 
   /** Whether the cursor is still in the index by ID. It must not be before that index. */

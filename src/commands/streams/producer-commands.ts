@@ -7,7 +7,7 @@ import type { CommandContext, DataCommand } from "../command.ts";
 import { defineCommands } from "../define.ts";
 import { NO_SUCH_KEY, NOT_AN_INTEGER, SYNTAX_ERROR } from "../errors.ts";
 import { expectWork } from "../work.ts";
-import { idArgument } from "./id-text.ts";
+import { idArgument, idArguments } from "./id-text.ts";
 import { DURATION, MAX_SIZE, Producers } from "./producers.ts";
 import { IdList, StreamId } from "./stream-id.ts";
 import { openStream, StreamCursor } from "./stream-cursor.ts";
@@ -98,8 +98,10 @@ function xcfgset(context: CommandContext, args: Args, reply: ReplyWriter): void 
   const error = parseSettings(args);
   if (error !== undefined) return reply.error(error);
   if (metadata.duration !== duration || metadata.maxSize !== maxSize) {
-    expectWork(context, producers.iidCount(0));
-    producers.clear();
+    if (producers.exist) {
+      expectWork(context, producers.iidCount(0));
+      producers.clear();
+    }
     producers.storeMetadata();
   }
   reply.ok();
@@ -126,11 +128,7 @@ function xidmpforget(context: CommandContext, args: Args, reply: ReplyWriter): v
   const ref = findKey(context, args, 1);
   if (!openStream(stream, context, args, 1, ref, reply)) return;
   if (ref === 0) return reply.integer(0);
-  ids.clear();
-  for (let index = 2; index < args.count; index++) {
-    if (!idArgument(args, index, id, reply)) return;
-    ids.push(id);
-  }
+  if (!idArguments(args, 2, ids, reply)) return;
   let count = 0;
   for (let position = 0; position < ids.count; position++) {
     ids.get(position, id);

@@ -205,13 +205,14 @@ export class Producers {
     return end - this.#key.iidsByAgeStart(this.#firstLiveId(nowMs)).rank(value);
   }
 
-  /** Yields the producers with an IID that is live at `nowMs`, or all producers if it is 0. */
-  *all(nowMs: number): Generator<Uint8Array, void> {
+  /** Yields the producers behind `after` with an IID that is live at `nowMs`, or any if it is 0. */
+  *all(nowMs: number, after: Uint8Array | null = null): Generator<Uint8Array, void> {
     const { value } = this.#stream;
     const part = new StreamMapKey().producerSection(ProducerSection.byProducer);
-    for (part.seek(value); value.count > 0 && part.isPrefixOfEntry(value);) {
+    (after === null ? part : this.#key.producerIidsEnd(after)).seek(value);
+    while (value.count > 0 && part.isPrefixOfEntry(value)) {
       const producer = Buffer.from(this.#producerAt(value.entryKeyOffset + part.length));
-      if (this.#hasLiveIid(producer, nowMs)) yield producer;
+      if (nowMs === 0 || this.#hasLiveIid(producer, nowMs)) yield producer;
       this.#key.producerIidsEnd(producer).seek(value);
     }
   }

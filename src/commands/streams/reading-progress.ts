@@ -61,17 +61,10 @@ export function findLag(group: ConsumerGroup, lag: Int64, isExact: boolean): boo
   // Earlier releases did not add entries that were trimmed unread to `entriesRead`, which inflates
   // the lag. Cap it at the number of entries that remain. COMPAT(data 0.3.0)
   if (isContiguous && stream.entriesAdded.signed > stream.length) {
-    const left = entriesAfter(stream, lastId);
+    const left = stream.value.count - stream.rankAfter(lastId);
     if (lag.signed > left) lag.setNumber(left);
   }
   return true;
-}
-
-/** Counts the entries after `id`. Moves the stream's cursor. */
-function entriesAfter(stream: StreamCursor, id: StreamId): number {
-  const before = stream.key.entry(id).rank(stream.value);
-  const exists = stream.seek(id);
-  return stream.value.count - before - (exists ? 1 : 0);
 }
 
 /** Whether an entry was deleted by ID at or after `id`, and not before the first entry. */

@@ -9,13 +9,7 @@ import { commandSupports } from "../../base/features.ts";
 import { expectWork } from "../work.ts";
 import { ConsumerGroup } from "./consumer-group.ts";
 import { idArgument, replyId } from "./id-text.ts";
-import {
-  ClaimQueue,
-  StreamMapKey,
-  ProducerSection,
-  varNumberAt,
-  varNumberBytes,
-} from "./stream-map-key.ts";
+import { ClaimQueue } from "./stream-map-key.ts";
 import { PendingEntries } from "./pending-entries.ts";
 import { Producers } from "./producers.ts";
 import { noGroupOfKey } from "./stream-errors.ts";
@@ -57,21 +51,16 @@ function replyProducers(
   if (!(iidsMax > 0)) return reply.error(BAD_COUNT);
   const { value } = stream;
   const producers = new Producers(stream);
-  const [part, next] = [
-    new StreamMapKey().producerSection(ProducerSection.byProducer),
-    new StreamMapKey(),
-  ];
-  const page: Buffer[] = [];
+  const page: Uint8Array[] = [];
   let iidCount = 0;
-  (args.count > FIRST + 1 ? next.producerIidsEnd(args.bytesAt(FIRST + 1)) : part).seek(value);
-  while (iidCount < iidsMax && value.count > 0 && part.isPrefixOfEntry(value)) {
-    const lengthAt = value.entryKeyOffset + part.length;
-    const at = lengthAt + varNumberBytes(value.bytes, lengthAt);
-    const producer = Buffer.from(value.bytes.subarray(at, at + varNumberAt(value.bytes, lengthAt)));
+  for (const producer of producers.all(
+    0,
+    args.count > FIRST + 1 ? args.bytesAt(FIRST + 1) : null,
+  )) {
     page.push(producer);
     iidCount += producers.countOf(producer);
     expectWork(context, iidCount);
-    next.producerIidsEnd(producer).seek(value);
+    if (iidCount >= iidsMax) break;
   }
   const id = new StreamId();
   reply.array(page.length);

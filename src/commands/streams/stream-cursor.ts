@@ -2,6 +2,7 @@
 // Consumer groups are in consumer-group.ts. See docs/internals/stream-format.md.
 import { copyBytes, equalBytes } from "../../base/bytes.ts";
 import { RecordType, type Ref } from "../../storage/keyspace.ts";
+import { varintBytes, writeVarint } from "../../storage/collections/entry-cursor.ts";
 import type { StreamValue } from "../../storage/values.ts";
 import type { Args } from "../../resp/args.ts";
 import type { ReplyWriter } from "../../resp/reply-writer.ts";
@@ -100,7 +101,7 @@ export class StreamCursor {
     const { key, value } = this;
     key.entry(id);
     value.append(key.bytes, key.view, key.length, fieldValuesBytes(args, from));
-    writeFieldValues(value, args, from);
+    writeFieldValues(value, value.valueOffset, args, from);
     this.countAppended(id);
   }
 
@@ -176,15 +177,13 @@ export class StreamCursor {
 
   /** The number of consumer groups. Moves the cursor. */
   get groupCount(): number {
-    const { key, value } = this;
-    const end = key.groupsEnd().rank(value);
-    return end - key.groupsStart().rank(value);
+    return this.key.groupsStart().countPrefixed(this.value);
   }
 
   /** Counts the entries in an inclusive ID range, and moves to the first of them. */
   countRange(start: StreamId, end: StreamId): number {
     const { value } = this;
-    const until = end.isMax ? value.count : this.#rankAfter(end);
+    const until = end.isMax ? value.count : this.rankAfter(end);
     const from = this.key.entry(start).rank(value);
     return Math.max(0, until - from);
   }
@@ -193,11 +192,11 @@ export class StreamCursor {
   countRangeBack(start: StreamId, end: StreamId): number {
     const { value } = this;
     const from = this.key.entry(start).rank(value);
-    return Math.max(0, this.#rankAfter(end) - from);
+    return Math.max(0, this.rankAfter(end) - from);
   }
 
   /** Moves to the first map entry after `id`, and returns its rank. */
-  #rankAfter(id: StreamId): number {
+  rankAfter(id: StreamId): number {
     const { value } = this;
     const exists = this.seek(id);
     const rank = value.index;
@@ -287,16 +286,21 @@ export function fieldValuesBytes(args: Args, from: number): number {
   return size;
 }
 
-/** Writes the fields and values in the arguments from `from` on to the current map entry. */
-export function writeFieldValues(value: StreamValue, args: Args, from: number): void {
-  const { bytes, view } = value;
-  let at = writeVarint(bytes, value.valueOffset, args.count - from);
+/** Writes the fields and values in the arguments from `from` on at `start`. Returns their end. */
+export function writeFieldValues(
+  { bytes, view }: Pick<StreamValue, "bytes" | "view">,
+  start: number,
+  args: Args,
+  from: number,
+): number {
+  let at = writeVarint(bytes, start, args.count - from);
   for (let index = from; index < args.count; index++) {
     const length = args.length(index);
     at = writeVarint(bytes, at, length);
     copyBytes(args.bytes, args.view, args.offset(index), bytes, view, at, length);
     at += length;
   }
+  return at;
 }
 
 /** The size of a RESP header such as `*2` or `$12`, including its line ending. */
@@ -325,24 +329,6 @@ export function openStream(
 
 /** Lengths in stored entries are varints with seven bits per byte, lowest bits first. */
 const CONTINUES = 0x80;
-
-/** Returns the encoded size of a number below 2^35. */
-export function varintBytes(value: number): number {
-  let count = 1;
-  for (let rest = value; rest >= CONTINUES; rest = Math.floor(rest / CONTINUES)) count++;
-  return count;
-}
-
-/** Writes a varint, and returns the offset after it. */
-export function writeVarint(bytes: Uint8Array, at: number, value: number): number {
-  let position = at;
-  let rest = value;
-  for (; rest >= CONTINUES; rest = Math.floor(rest / CONTINUES)) {
-    bytes[position++] = (rest % CONTINUES) + CONTINUES;
-  }
-  bytes[position] = rest;
-  return position + 1;
-}
 
 /** Decodes the varint at offset `at`. */
 export function readVarint(bytes: Uint8Array, at: number): number {

@@ -1,5 +1,6 @@
 // Stream entry IDs. An ID consists of two unsigned 64-bit numbers, milliseconds and a sequence
 // number, which are stored as four 32-bit words.
+import { briefWords } from "../sorting/merge-sort.ts";
 
 const WORD = 0x1_0000_0000;
 const WORD_MAX = 0xffff_ffff;
@@ -114,7 +115,7 @@ export class StreamId {
 /** A growable list of IDs in a typed array, which avoids an object per ID. */
 export class IdList {
   count = 0;
-  #words = new Uint32Array(64);
+  #words = briefWords(64);
 
   clear(): void {
     this.count = 0;
@@ -123,7 +124,7 @@ export class IdList {
   push(id: StreamId): void {
     const at = this.count * 4;
     if (at === this.#words.length) {
-      const words = new Uint32Array(at * 2);
+      const words = briefWords(at * 2);
       words.set(this.#words);
       this.#words = words;
     }

@@ -42,13 +42,15 @@ export type ClaimQueue = (typeof ClaimQueue)[keyof typeof ClaimQueue];
 
 /** Group and consumer numbers below this take one byte. */
 const ONE_BYTE_END = 0xf0;
+/** Stepping over this many map entries takes about as long as a search. */
+const STEPS_MAX = 8;
 
 /**
  * A reusable builder for map keys. The `...Start` and `...End` methods build the lower and upper
  * bound of a key range.
  */
 export class StreamMapKey {
-  bytes: Uint8Array = new Uint8Array(64);
+  bytes: Uint8Array = Buffer.allocUnsafe(64);
   view: DataView = viewOf(this.bytes);
   length = 0;
 
@@ -234,6 +236,18 @@ export class StreamMapKey {
     if (value.count === 0) return 0;
     this.seek(value);
     return value.index;
+  }
+
+  /** Counts the map entries that start with this key, which it changes. Moves the cursor. */
+  countPrefixed(value: StreamValue): number {
+    let count = 0;
+    for (this.seek(value); this.isPrefixOfEntry(value); value.next()) {
+      if (++count < STEPS_MAX) continue;
+      const start = value.index - count + 1;
+      this.bytes[this.length - 1]!++;
+      return this.rank(value) - start;
+    }
+    return count;
   }
 
   #byte(byte: number): this {

@@ -14,9 +14,9 @@ import { idArgument } from "./id-text.ts";
 import { Int64 } from "./int64.ts";
 import { PendingEntries } from "./pending-entries.ts";
 import { triesError } from "./read-options.ts";
-import { noGroup, argumentForError } from "./stream-errors.ts";
+import { argumentForError } from "./stream-errors.ts";
 import { IdList, StreamId } from "./stream-id.ts";
-import { openStream, StreamCursor } from "./stream-cursor.ts";
+import { StreamCursor } from "./stream-cursor.ts";
 
 export const xnackCommand: DataCommand = defineCommand("stream", {
   name: "xnack",
@@ -151,11 +151,7 @@ function deadLettersAt(args: Args, from: number): number {
 }
 
 function xnack(context: CommandContext, args: Args, reply: ReplyWriter): void {
-  if (!openStream(stream, context, args, 1, findKey(context, args, 1), reply)) return;
-  if (!group.find(args, 2)) {
-    reply.error(noGroup(args, 1, 2));
-    return;
-  }
+  if (!group.open(context, args, findKey(context, args, 1), reply)) return;
   if (!parseArguments(context, args, reply)) return;
   released.clear();
   let count = 0;

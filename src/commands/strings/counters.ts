@@ -1,6 +1,5 @@
 // Commands that increment strings: INCR, DECR, INCRBY and DECRBY, which are exact for 64 bits, and
 // INCRBYFLOAT.
-import { viewOf } from "../../base/bytes.ts";
 import { KEEP_EXPIRY, NO_EXPIRY, type Ref } from "../../storage/keyspace.ts";
 import type { Args } from "../../resp/args.ts";
 import type { ReplyWriter } from "../../resp/reply-writer.ts";
@@ -17,7 +16,8 @@ import {
 import {
   INT64_MAX,
   INT64_MIN,
-  INTEGER_TEXT_BYTES_MAX,
+  NUMBER_BYTES,
+  NUMBER_VIEW,
   parseInt64,
   parseSafeInteger,
   writeAscii,
@@ -118,10 +118,6 @@ export const counterCommands: readonly DataCommand[] = defineCommands("string", 
   },
 ]);
 
-/** A scratch buffer for the digits of an integer, valid only within one call. */
-const digits: Uint8Array = new Uint8Array(INTEGER_TEXT_BYTES_MAX);
-const digitsView: DataView = viewOf(digits);
-
 function incrby(context: CommandContext, args: Args, reply: ReplyWriter): void {
   const increment = parseSafeInteger(args.bytes, args.offset(2), args.length(2));
   if (!Number.isNaN(increment)) {
@@ -168,7 +164,7 @@ function addNumber(
     addExact(context, args, reply, BigInt(increment));
     return;
   }
-  storeDigits(context, args, ref, writeInteger(digits, sum));
+  storeDigits(context, args, ref, writeInteger(NUMBER_BYTES, sum));
   context.events?.modified(1);
   reply.integer(sum);
 }
@@ -196,17 +192,25 @@ function addExact(
     return;
   }
   const text = sum.toString();
-  storeDigits(context, args, ref, writeAscii(digits, text));
+  storeDigits(context, args, ref, writeAscii(NUMBER_BYTES, text));
   context.events?.modified(1);
   reply.integerText(text);
 }
 
 function storeDigits(context: CommandContext, args: Args, ref: Ref, length: number): void {
-  if (ref !== 0 && context.keyspace.overwriteString(ref, digits, digitsView, 0, length)) return;
-  storeBytes(context, args, 1, digits, digitsView, length, ref === 0 ? NO_EXPIRY : KEEP_EXPIRY);
+  if (ref !== 0 && context.keyspace.overwriteString(ref, NUMBER_BYTES, NUMBER_VIEW, 0, length))
+    return;
+  storeBytes(
+    context,
+    args,
+    1,
+    NUMBER_BYTES,
+    NUMBER_VIEW,
+    length,
+    ref === 0 ? NO_EXPIRY : KEEP_EXPIRY,
+  );
 }
 
-/** This is not a hot path, so it uses strings and bigints. See `long-double.ts`. */
 function incrbyfloat(context: CommandContext, args: Args, reply: ReplyWriter): void {
   const keyspace = context.keyspace;
   const ref = findKey(context, args, 1);

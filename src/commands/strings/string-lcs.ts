@@ -116,27 +116,31 @@ interface CommonRange {
   readonly length: number;
 }
 
+/** The number of columns in a 16-bit word of the table. The last bit holds a carry. */
+const COLUMNS = 15;
+const ALL_COLUMNS: number = 2 ** COLUMNS - 1;
+/** The columns of the current word that have each byte. It is all zeros between words. */
+const columnsOf = new Uint16Array(256);
+
 /**
- * The longest common subsequence of two byte strings. The strings must not change while this object
- * is in use, and the shorter one must have fewer than 65,536 bytes.
+ * The longest common subsequence of two byte strings, which must not change while it is in use.
  *
- * Only one row of the table of prefix lengths is kept. Backtracking uses one bit per cell, whereas
- * Redis needs four bytes.
+ * The table of prefix lengths has one bit per cell, which is clear if the length is greater than in
+ * the previous column. One addition computes a word of cells (Crochemore et al., "A fast and
+ * practical bit-vector algorithm for the longest common subsequence problem", 2001).
  */
 class Subsequence {
   readonly length: number;
   readonly #first: Uint8Array;
   readonly #second: Uint8Array;
-  /** One bit per cell, set if backtracking shortens the first string. Rows are padded to bytes. */
-  readonly #shortensFirst: Uint8Array;
-  readonly #rowBytes: number;
+  /** The first word of every row, then the second word of every row, and so on. */
+  readonly #table: Uint16Array;
 
   /** Takes O(N*M) time. */
   constructor(first: Uint8Array, second: Uint8Array) {
     this.#first = first;
     this.#second = second;
-    this.#rowBytes = (second.length >>> 3) + 1;
-    this.#shortensFirst = new Uint8Array(first.length * this.#rowBytes);
+    this.#table = new Uint16Array(first.length * Math.ceil(second.length / COLUMNS));
     this.length = this.#fill();
   }
 
@@ -166,7 +170,7 @@ class Subsequence {
       }
       if (length > 0) ranges.push({ first, second, length });
       length = 0;
-      if (this.#readBit(first - 1, second - 1)) first--;
+      if (this.#grows(first - 1, second - 1)) first--;
       else second--;
     }
     if (length > 0) ranges.push({ first, second, length });
@@ -177,35 +181,31 @@ class Subsequence {
     return this.#first[first] === this.#second[second];
   }
 
-  #readBit(first: number, second: number): boolean {
-    const byte = this.#shortensFirst[first * this.#rowBytes + (second >>> 3)]!;
-    return ((byte >>> (second & 7)) & 1) === 1;
+  #grows(first: number, second: number): boolean {
+    const word = this.#table[Math.floor(second / COLUMNS) * this.#first.length + first]!;
+    return ((word >>> (second % COLUMNS)) & 1) === 0;
   }
 
-  /** Fills in the backtracking bits, and returns the length of the subsequence. */
+  /** Fills in the table, and returns the length of the subsequence. */
   #fill(): number {
-    const bits = this.#shortensFirst;
-    const second = this.#second;
-    const length = this.#second.length;
-    // The lengths for the current prefix of the first string and every prefix of the second.
-    const row = new Uint16Array(length + 1);
-    for (let place = 0; place < this.#first.length; place++) {
-      const byte = this.#first[place]!;
-      const rowAt = place * this.#rowBytes;
-      let diagonal = 0;
-      let left = 0;
-      for (let column = 0; column < length; column++) {
-        const above = row[column + 1]!;
-        if (second[column] === byte) {
-          left = diagonal + 1;
-        } else if (above > left) {
-          left = above;
-          bits[rowAt + (column >>> 3)]! |= 1 << (column & 7);
-        }
-        row[column + 1] = left;
-        diagonal = above;
+    const [table, first, second] = [this.#table, this.#first, this.#second];
+    let length = 0;
+    for (let from = 0, at = 0; at < table.length; from += COLUMNS) {
+      const end = Math.min(second.length, from + COLUMNS);
+      for (let column = from; column < end; column++)
+        columnsOf[second[column]!]! |= 1 << (column - from);
+      let word = ALL_COLUMNS;
+      for (let row = 0; row < first.length; row++, at++) {
+        const equal = word & columnsOf[first[row]!]!;
+        const carry = from === 0 ? 0 : table[at - first.length]! >>> COLUMNS;
+        table[at] = word = (word + equal + carry) | (word - equal);
+        word &= ALL_COLUMNS;
+      }
+      for (let column = from; column < end; column++) {
+        columnsOf[second[column]!] = 0;
+        length += (~word >>> (column - from)) & 1;
       }
     }
-    return row[length]!;
+    return length;
   }
 }

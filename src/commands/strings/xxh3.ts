@@ -1,8 +1,8 @@
 // XXH3 with seed 0 and the default secret, written from the xxHash specification. The 64-bit hash
-// serves DIGEST, and the 128-bit hash XADD's IDMPAUTO. Short inputs are hashed with bigints, and
-// long ones with 32-bit words.
+// serves DIGEST, and the 128-bit hash XADD's IDMPAUTO. The inner loops are in the kernel.
+// Sums are reduced modulo 2^64 only where it matters, so they may be negative.
 import { viewOf } from "../../base/bytes.ts";
-import { highProduct } from "./high-product.ts";
+import { BLOCK_BYTES as WINDOW_BYTES, kernel, SUMS_AT } from "../kernel.ts";
 
 const secret: DataView = viewOf(
   Buffer.from(
@@ -17,7 +17,6 @@ const secret: DataView = viewOf(
 );
 const SECRET_BYTES = 192;
 
-const PRIME32_1 = 0x9e3779b1;
 const PRIME32_2 = 0x85ebca77n;
 const PRIME64_1 = 0x9e3779b185ebca87n;
 const PRIME64_2 = 0xc2b2ae3d27d4eb4fn;
@@ -75,20 +74,21 @@ function hash9To16(view: DataView, at: number, length: number): bigint {
 }
 
 function hashMedium(view: DataView, at: number, length: number): bigint {
+  begin(view, at, length);
   let sum = BigInt(length) * PRIME64_1;
   if (length <= 128) {
     for (let place = (length - 1) >>> 5; place >= 0; place--) {
-      sum += mix(view, at + place * 16, place * 32);
-      sum += mix(view, at + length - place * 16 - 16, place * 32 + 16);
+      sum += mix(place * 16, place * 32);
+      sum += mix(length - place * 16 - 16, place * 32 + 16);
     }
     return avalanche(sum);
   }
-  for (let place = 0; place < 8; place++) sum += mix(view, at + place * 16, place * 16);
+  for (let place = 0; place < 8; place++) sum += mix(place * 16, place * 16);
   sum = avalanche(sum);
   for (let place = 8; place < length >>> 4; place++) {
-    sum += mix(view, at + place * 16, (place - 8) * 16 + 3);
+    sum += mix(place * 16, (place - 8) * 16 + 3);
   }
-  return avalanche(sum + mix(view, at + length - 16, 119));
+  return avalanche(sum + mix(length - 16, 119));
 }
 
 /** Returns the 128-bit hash of a byte range, which must have at least four bytes. */
@@ -121,12 +121,13 @@ function wide9To16(view: DataView, at: number, length: number): bigint {
 }
 
 function wideMedium(view: DataView, at: number, length: number): bigint {
+  begin(view, at, length);
   let [low, high] = [BigInt(length) * PRIME64_1, 0n];
   const sumAt = (from: number): bigint =>
     view.getBigUint64(at + from, true) + view.getBigUint64(at + from + 8, true);
   const mix32Bytes = (first: number, second: number, secretAt: number): void => {
-    low = (low + mix(view, at + first, secretAt)) ^ sumAt(second);
-    high = (high + mix(view, at + second, secretAt + 16)) ^ sumAt(first);
+    low = (low + mix(first, secretAt)) ^ sumAt(second);
+    high = (high + mix(second, secretAt + 16)) ^ sumAt(first);
   };
   if (length <= 128) {
     for (let place = (length - 1) >>> 5; place >= 0; place--) {
@@ -142,16 +143,20 @@ function wideMedium(view: DataView, at: number, length: number): bigint {
   return ((-upper & MASK) << 64n) | avalanche(low + high);
 }
 
-/** Mixes 16 bytes of input with 16 bytes of the secret. */
-function mix(view: DataView, at: number, secretAt: number): bigint {
-  const low = view.getBigUint64(at, true) ^ secret.getBigUint64(secretAt, true);
-  const high = view.getBigUint64(at + 8, true) ^ secret.getBigUint64(secretAt + 8, true);
-  return foldProduct(low, high);
+/** Mixes 16 bytes of the kernel's memory with 16 bytes of the secret. */
+function mix(at: number, secretAt: number): bigint {
+  return kernel().loops.mix(at, secretAt);
 }
 
-/** The eight 64-bit accumulators as 32-bit words, low word first. Valid only within one call. */
-const sums = new Uint32Array(16);
-const sumsView: DataView = viewOf(new Uint8Array(sums.buffer));
+let hasSecret = false;
+
+/** Loads the input, or a part of it, into the start of the kernel's memory. */
+function begin(view: DataView, at: number, length: number): void {
+  if (!hasSecret) kernel().load(SUMS_AT + STRIPE_BYTES, secret, 0, SECRET_BYTES);
+  hasSecret = true;
+  kernel().load(0, view, at, length);
+}
+
 const SUMS_START: readonly bigint[] = [
   0xc2b2ae3dn,
   PRIME64_1,
@@ -164,62 +169,25 @@ const SUMS_START: readonly bigint[] = [
 ];
 
 function hashLong(view: DataView, at: number, length: number): bigint {
-  SUMS_START.forEach((value, place) => sumsView.setBigUint64(place * 8, value, true));
-  const end = at + length;
-  let block = at;
-  // The last block is handled separately, even if it is complete.
-  for (; block + BLOCK_BYTES < end; block += BLOCK_BYTES) {
-    accumulate(view, block, STRIPES_PER_BLOCK, 0);
-    scramble();
+  const { view: memory, loops } = kernel();
+  SUMS_START.forEach((value, place) => memory.setBigUint64(SUMS_AT + place * 8, value, true));
+  for (let block = 0; block < length; block += BLOCK_BYTES) {
+    const rest = length - block;
+    if (block % WINDOW_BYTES === 0) begin(view, at + block, Math.min(WINDOW_BYTES, rest));
+    // The last stripe is handled separately, even if it is complete.
+    const stripes = Math.min(STRIPES_PER_BLOCK, Math.floor((rest - 1) / STRIPE_BYTES));
+    loops.accumulate(block % WINDOW_BYTES, stripes, 0);
+    if (rest > BLOCK_BYTES) loops.scramble();
   }
-  accumulate(view, block, Math.floor((end - block - 1) / STRIPE_BYTES), 0);
-  accumulate(view, end - STRIPE_BYTES, 1, SECRET_BYTES - 71);
+  begin(view, at + length - STRIPE_BYTES, STRIPE_BYTES);
+  loops.accumulate(0, 1, SECRET_BYTES - 71);
   return mergeSums(BigInt(length) * PRIME64_1, 11);
 }
 
 function mergeSums(start: bigint, secretAt: number): bigint {
   let result = start;
-  for (let place = 0; place < 64; place += 16) {
-    result += foldProduct(
-      sumsView.getBigUint64(place, true) ^ secret.getBigUint64(secretAt + place, true),
-      sumsView.getBigUint64(place + 8, true) ^ secret.getBigUint64(secretAt + 8 + place, true),
-    );
-  }
+  for (let place = 0; place < 64; place += 16) result += mix(SUMS_AT + place, secretAt + place);
   return avalanche(result);
-}
-
-/** Adds 64-byte stripes to the accumulators. The secret's offset advances by 8 bytes per stripe. */
-function accumulate(view: DataView, from: number, stripes: number, secretFrom: number): void {
-  for (let stripe = 0; stripe < stripes; stripe++) {
-    for (let lane = 0; lane < 64; lane += 8) {
-      const at = from + stripe * STRIPE_BYTES + lane;
-      const secretAt = secretFrom + stripe * 8 + lane;
-      const low = view.getInt32(at, true);
-      const high = view.getInt32(at + 4, true);
-      const left = low ^ secret.getInt32(secretAt, true);
-      const right = high ^ secret.getInt32(secretAt + 4, true);
-      addTo((lane ^ 8) >>> 2, low >>> 0, high);
-      addTo(lane >>> 2, Math.imul(left, right) >>> 0, highProduct(left, right));
-    }
-  }
-}
-
-/** Adds a 64-bit value to the accumulator whose low word is at `index`. */
-function addTo(index: number, low: number, high: number): void {
-  const sum = sums[index]! + low;
-  sums[index] = sum;
-  sums[index + 1] = sums[index + 1]! + high + (sum > 0xffff_ffff ? 1 : 0);
-}
-
-function scramble(): void {
-  for (let index = 0; index < 16; index += 2) {
-    const secretAt = SECRET_BYTES - 64 + index * 4;
-    const high = sums[index + 1]!;
-    const low = sums[index]! ^ (high >>> 15) ^ secret.getInt32(secretAt, true);
-    const mixed = high ^ secret.getInt32(secretAt + 4, true);
-    sums[index] = Math.imul(low, PRIME32_1);
-    sums[index + 1] = Math.imul(mixed, PRIME32_1) + highProduct(low, PRIME32_1);
-  }
 }
 
 /** Returns the XOR of two adjacent 64-bit words of the secret. */

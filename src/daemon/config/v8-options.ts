@@ -16,6 +16,9 @@ export const v8Options: Readonly<Record<string, number>> = {
   "invocation-count-for-maglev": 100,
 };
 
+/** See {@link setBulkLoading}. */
+export const BULK_OPTION = "external-memory-accounted-in-global-limit";
+
 /**
  * Applies the options. They affect the whole process, so only a standalone server may call this,
  * not an application that embeds the database.
@@ -26,6 +29,15 @@ export function setV8Options(): void {
     setFlagsFromString(`--${option}=${value}`);
   }
   allowChangedIteratorResults();
+}
+
+/**
+ * By default, V8 runs a full collection after every 64 MiB of new buffers, even if they are all in
+ * use. After this call, it waits until they have grown by a fraction of their size. Only tools call
+ * it: a server must restart within its memory limit, and needs `base/dropped-memory.ts`.
+ */
+export function setBulkLoading(): void {
+  if (isNodeJs) setFlagsFromString(`--${BULK_OPTION}`);
 }
 
 /**

@@ -64,7 +64,7 @@ export class WorkerSupervisor {
   #isStopping = false;
   #hasAnnouncedReady = false;
   #status = 0;
-  #end: (status: number) => void = () => {};
+  readonly #ended = Promise.withResolvers<number>();
 
   constructor(configs: readonly ServerConfig[], sources: WorkerStartConfig["sources"]) {
     this.#config = configs[0]!;
@@ -87,9 +87,7 @@ export class WorkerSupervisor {
     const requestShutdown = handleSignals(() => this.#stop());
     if (this.#config.stopWithStdin) process.stdin.resume().on("close", requestShutdown);
     for (const state of this.#states) this.#start(state);
-    return new Promise((resolve) => {
-      this.#end = resolve;
-    });
+    return this.#ended.promise;
   }
 
   #start(state: WorkerState): void {
@@ -152,7 +150,7 @@ export class WorkerSupervisor {
       } else this.#restart(state, hasServed, signal ?? `exit status ${code}`);
     }
     if (this.#isStopping && this.#states.every(({ worker }) => worker === null)) {
-      this.#end(this.#status);
+      this.#ended.resolve(this.#status);
     }
   }
 
@@ -174,7 +172,7 @@ export class WorkerSupervisor {
     const isFirst = !this.#isStopping;
     this.#isStopping = true;
     for (const { worker } of this.#states) worker?.process.kill(signal);
-    if (this.#states.every(({ worker }) => worker === null)) this.#end(this.#status);
+    if (this.#states.every(({ worker }) => worker === null)) this.#ended.resolve(this.#status);
     if (isFirst)
       setTimeout(() => this.#stop(), this.#config.shutdownDelayMs + SHUTDOWN_MS_MAX).unref();
   }

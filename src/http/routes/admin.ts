@@ -2,7 +2,8 @@
 // corresponding RESP command and requires its permission.
 import * as z from "zod";
 import type { ReplyValue } from "../../resp/reply-reader.ts";
-import { itemsOf, jsonOf, textOf, argOf, argSchema } from "../json-values.ts";
+import { jsonOf } from "../json-responses.ts";
+import { itemsOf, textOf, argOf, argSchema } from "../json-values.ts";
 import { throwIfError, Problem } from "../problem.ts";
 import { type HttpCall, pathParameter, route, type HttpRoute } from "../route.ts";
 import { runCommand, runConditionally } from "../run-command.ts";
@@ -73,7 +74,7 @@ export const slowEntrySchema: z.ZodType<JsonSlowLogEntry> = z.object({
 export async function localSlowLog(call: HttpCall, limit: number): Promise<JsonSlowLogEntry[]> {
   const entries = itemsOf(await runOrThrow(call, "SLOWLOG", "GET", String(limit)));
   return entries.map((entry) => {
-    const [id, atSeconds, usec, command, client, name] = itemsOf(entry).map(jsonOf);
+    const [id, atSeconds, usec, command, client, name] = jsonOf(entry) as unknown[];
     return { id, atSeconds, usec, command, client, name } as JsonSlowLogEntry;
   });
 }

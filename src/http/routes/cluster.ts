@@ -260,7 +260,9 @@ const transfer = route({
     const [transferTarget] = transferTargets;
     const target = to === 0 ? [] : ["TO", transferTarget!.host, String(transferTarget!.port)];
     throwIfError(await runCommand(call, 0, ["FAILOVER", ...target]));
-    const effect = `${nameOf(report.shards()[0]!.leader ?? 0)} leads${from}`;
+    // This node may not have heard from the new leader yet.
+    const next = report.shards()[0]!.leader ?? leader;
+    const effect = `${next === leader ? "another node" : nameOf(next!)} leads${from}`;
     return { done: true, isPossible: true, effect };
   },
 });

@@ -4,9 +4,11 @@ import * as z from "zod";
 import { JsonBudget, JsonCommandError } from "../../commands/json/budget.ts";
 import { parseJson } from "../../commands/json/parse.ts";
 import { parseScore } from "../../commands/sorted-sets/scores.ts";
-import type { ReplyValue } from "../../resp/reply-reader.ts";
+import type { EncodedReply } from "../../resp/shared-bulk.ts";
 import { requireUniqueNames } from "../json-body.ts";
-import { jsonOf, jsonPairs, itemsOf, textOf, argOf, argSchema } from "../json-values.ts";
+import { jsonOf } from "../json-responses.ts";
+import type { JsonFormat, JsonWriter } from "../json-writer.ts";
+import { jsonPairs, argOf, argSchema } from "../json-values.ts";
 import { Problem } from "../problem.ts";
 import type { HttpCommand } from "../run-command.ts";
 import { quotedName, validate } from "../validation.ts";
@@ -18,7 +20,7 @@ const entriesSchema = z.array(z.strictObject({ id: argSchema.nullish(), fields: 
 
 /** One page of a collection. */
 export interface CollectionPage {
-  readonly value: unknown;
+  readonly write: (json: JsonWriter) => void;
   /** The cursor of the next page, or null if this is the last page. */
   readonly cursor: string | null;
 }
@@ -29,7 +31,9 @@ export interface CollectionType {
   readonly sizeCommand: string;
   /** Returns the command that reads the page at a cursor. The first cursor is `0`. */
   readonly read: (key: Buffer, cursor: string, limit: number) => HttpCommand;
-  readonly pageOf: (reply: ReplyValue, cursor: string, limit: number) => CollectionPage;
+  readonly format?: JsonFormat;
+  /** @param end The offset after the page, or null if the collection is shorter than that. */
+  readonly pageOf: (outcome: EncodedReply, end: string | null, limit: number) => CollectionPage;
   /**
    * Returns the commands that write a whole value after DEL. A JSON document is not parsed, and
    * has {@link documentWrite} instead.
@@ -41,30 +45,22 @@ export interface CollectionType {
 const list: CollectionType = {
   sizeCommand: "LLEN",
   read: (key, cursor, limit) => ["LRANGE", key, cursor, `${Number(cursor) + limit - 1}`],
-  pageOf: (reply, cursor, limit) => {
-    const items = itemsOf(reply);
-    return { value: items.map(jsonOf), cursor: nextOffset(items.length, cursor, limit) };
-  },
+  pageOf: wholePage,
   write: (key, value) => [["RPUSH", key, ...parseArgs(value)]],
 };
 
 const set: CollectionType = {
   sizeCommand: "SCARD",
   read: (key, cursor, limit) => ["SSCAN", key, cursor, "COUNT", String(limit)],
-  pageOf: (reply) => {
-    const [cursor, items] = itemsOf(reply);
-    return { value: itemsOf(items).map(jsonOf), cursor: scanCursor(cursor) };
-  },
+  pageOf: scannedPage,
   write: (key, value) => [["SADD", key, ...parseArgs(value)]],
 };
 
 const hash: CollectionType = {
   sizeCommand: "HLEN",
   read: (key, cursor, limit) => ["HSCAN", key, cursor, "COUNT", String(limit)],
-  pageOf: (reply) => {
-    const [cursor, items] = itemsOf(reply);
-    return { value: jsonPairs(itemsOf(items)), cursor: scanCursor(cursor) };
-  },
+  format: "fields",
+  pageOf: scannedPage,
   write: (key, value) => [["HSET", key, ...uniquePairsOf(value).flat()]],
 };
 
@@ -73,13 +69,8 @@ const zset: CollectionType = {
   read: (key, cursor, limit) => {
     return ["ZRANGE", key, cursor, `${Number(cursor) + limit - 1}`, "WITHSCORES"];
   },
-  pageOf: (reply, cursor, limit) => {
-    const members = itemsOf(reply).map((pair) => {
-      const [member, score] = itemsOf(pair);
-      return { member: jsonOf(member!), score: jsonOf(score!) };
-    });
-    return { value: members, cursor: nextOffset(members.length, cursor, limit) };
-  },
+  format: "scores",
+  pageOf: wholePage,
   write: (key, value) => [["ZADD", key, ...scoresOf(value)]],
 };
 
@@ -88,12 +79,11 @@ const stream: CollectionType = {
   read: (key, cursor, limit) => {
     return ["XRANGE", key, cursor === "0" ? "-" : `(${cursor}`, "+", "COUNT", String(limit)];
   },
-  pageOf: (reply, _cursor, limit) => {
-    const entries = itemsOf(reply).map((entry) => {
-      const [id, fields] = itemsOf(entry);
-      return { id: textOf(id), fields: jsonPairs(itemsOf(fields), true) };
-    });
-    return { value: entries, cursor: entries.length < limit ? null : entries.at(-1)!.id };
+  pageOf: (outcome, _end, limit) => {
+    const found = jsonOf(outcome) as [id: string, fields: unknown[]][];
+    const entries = found.map(([id, fields]) => ({ id, fields: jsonPairs(fields, true) }));
+    const cursor = entries.length < limit ? null : entries.at(-1)!.id;
+    return { write: (json) => json.text(JSON.stringify(entries)), cursor };
   },
   write: (key, value) => {
     const entries = validate(entriesSchema, value, "body");
@@ -121,7 +111,7 @@ const stream: CollectionType = {
 const document: CollectionType = {
   sizeCommand: "JSON.DEBUG MEMORY",
   read: (key) => ["JSON.GET", key],
-  pageOf: (reply) => ({ value: jsonOf(reply), cursor: null }),
+  pageOf: (outcome) => wholePage(outcome, null),
 };
 
 /**
@@ -150,13 +140,19 @@ export const collectionTypes: ReadonlyMap<string, CollectionType> = new Map([
   ["ReJSON-RL", document],
 ]);
 
-function nextOffset(found: number, cursor: string, limit: number): string | null {
-  return found < limit ? null : String(Number(cursor) + found);
+/** Takes the page from the outcome `{"type":TYPE,"value":PAGE}`. */
+function wholePage(outcome: EncodedReply, cursor: string | null): CollectionPage {
+  const head = outcome.bytes.indexOf(",") + ',"value":'.length;
+  return { write: (json) => json.copy(outcome, head, "}".length), cursor };
 }
 
-function scanCursor(reply: ReplyValue | undefined): string | null {
-  const text = textOf(reply);
-  return text === "0" || text === "" ? null : text;
+/** Takes the page from the outcome `{"type":"array","value":[CURSOR,PAGE]}`. */
+function scannedPage(outcome: EncodedReply): CollectionPage {
+  const [head, cursor] = /^.*?\["(\d+)",/.exec(outcome.bytes.toString("latin1", 0, 64))!;
+  return {
+    write: (json) => json.copy(outcome, head.length, "]}".length),
+    cursor: cursor === "0" ? null : cursor!,
+  };
 }
 
 /**

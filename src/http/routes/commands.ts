@@ -3,10 +3,11 @@ import * as z from "zod";
 import { limits } from "../../base/limits/limits.ts";
 import type { ReplyValue } from "../../resp/reply-reader.ts";
 import type { ReadConsistency } from "../../replica/reads/read-consistency.ts";
-import { commandSchema, jsonReply, replySchema, argOf, argSchema } from "../json-values.ts";
+import { commandSchema, replySchema, argOf, argSchema } from "../json-values.ts";
+import { outcomeBody, outcomesBody } from "../json-responses.ts";
 import { throwIfError, Problem } from "../problem.ts";
 import { type HttpCall, route, type HttpRoute } from "../route.ts";
-import { kindOrNull, runBatch } from "../run-batch.ts";
+import { runBatch } from "../run-batch.ts";
 import { commandKindOf, isScript, runCommand, type HttpCommand } from "../run-command.ts";
 import { consistencyOf, consistencySchema } from "./consistency.ts";
 import { preconditionFailed, versionIn } from "./entity-tags.ts";
@@ -43,12 +44,12 @@ const command = route({
   run: async (call) => {
     const args = call.body.command.map(argOf);
     const consistency = consistencyOf(call, call.query.consistency);
-    return jsonReply(await executeCommand(call, call.query.db, args, consistency));
+    return executeCommand({ ...call, format: "typed" }, call.query.db, args, consistency);
   },
 });
 
 /**
- * Runs a request's only command, once per `Idempotency-Key`.
+ * Runs a request's only command, once per `Idempotency-Key`, and returns the response body.
  * @throws Problem if the reply is an error.
  */
 export async function executeCommand(
@@ -56,12 +57,12 @@ export async function executeCommand(
   database: number,
   args: HttpCommand,
   consistency: ReadConsistency,
-): Promise<ReplyValue> {
+): Promise<string | Buffer> {
   const reply = await runCommand(call, database, withToken(call, args), consistency);
   if (commandKindOf(call, args) === "read") call.context.unsent.markReadOnly(call.request);
-  if (isScript(args) && reply.kind === "error" && causeOf(reply) === undefined)
+  if (reply.kind === "error" && isScript(args) && causeOf(reply) === undefined)
     throw Problem.ofScript(reply.text);
-  return throwIfError(reply);
+  return outcomeBody(call, throwIfError(reply));
 }
 
 function withToken(call: HttpCall, args: HttpCommand): HttpCommand {
@@ -85,8 +86,13 @@ const batch = route({
   run: async (call) => {
     const consistency = consistencyOf(call, call.query.consistency);
     const args = call.body.commands.map((each) => each.map(argOf));
-    const replies = await executeBatch(call, call.query.db, args, consistency);
-    return { results: replies.map(jsonReply) };
+    const replies = await executeBatch(
+      { ...call, format: "typed" },
+      call.query.db,
+      args,
+      consistency,
+    );
+    return outcomesBody(call, replies);
   },
 });
 
@@ -103,10 +109,7 @@ export async function executeBatch(
   if (idempotencyTokenOf(call) !== undefined) {
     throw new Problem("ERR", "Idempotency-Key is not supported for a batch: use /v1/transaction");
   }
-  const replies = await runBatch(call, database, args, consistency);
-  if (args.every((each) => kindOrNull(call, each) === "read"))
-    call.context.unsent.markReadOnly(call.request);
-  return replies;
+  return runBatch(call, database, args, consistency);
 }
 
 const transaction = route({
@@ -115,7 +118,8 @@ const transaction = route({
   group: "Commands",
   summary: "Run several commands as a transaction",
   notes:
-    "Other clients never see an intermediate state. `if` lists the versions that keys must " +
+    "Other clients never see an intermediate state. Scripts, commands that can block or have " +
+    "subcommands, and server commands are rejected. `if` lists the versions that keys must " +
     "have, as in their `ETag`; null means that the key must not exist. If a version does " +
     "not match, the status is 412 and nothing is written. By default, a command that fails " +
     "does not roll back the others. If `atomic` is true, the whole transaction is rolled " +
@@ -154,10 +158,13 @@ const transaction = route({
     }
     if (preview && (keys.length > 0 || idempotencyTokenOf(call) !== undefined))
       throw new Problem("ERR", "`preview` cannot be combined with `if` or Idempotency-Key");
+    // The records of the keys include their values, which must not be encoded as JSON.
+    const format = keys.length === 0 ? "typed" : null;
+    const { db } = call.query;
     const replies = preview
-      ? await runPreview(call, call.query.db, args)
-      : await runConditionally(call, call.query.db, keys, rejectionOf, args, atomic);
-    return { results: replies.map(jsonReply) };
+      ? await runPreview(call, db, args)
+      : await runConditionally({ ...call, format }, db, keys, rejectionOf, args, atomic);
+    return outcomesBody(call, replies);
   },
 });
 

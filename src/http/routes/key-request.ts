@@ -2,13 +2,16 @@
 // preconditions and idempotency tokens.
 import * as z from "zod";
 import type { ReplyValue } from "../../resp/reply-reader.ts";
+import { EncodedReply } from "../../resp/shared-bulk.ts";
 import type { LocalClient } from "../../server/local-client.ts";
 import type { ReadConsistency } from "../../replica/reads/read-consistency.ts";
+import { jsonOf } from "../json-responses.ts";
 import { textOf, itemsOf } from "../json-values.ts";
 import { throwIfError, Problem } from "../problem.ts";
 import { bytesParameter, percentDecoded } from "../request-input.ts";
 import type { HttpCall } from "../route.ts";
 import {
+  commandKindOf,
   inDedicatedSession,
   requireWithinLimits,
   runWrite,
@@ -82,10 +85,15 @@ export interface KeyRecord {
 }
 
 /**
- * Parses the reply of `KV.RECORD`. Returns null if the key does not exist.
+ * Parses the reply of `KV.RECORD`. Returns null if the key does not exist. If the reply is already
+ * JSON, the record has no value.
  * @throws Problem
  */
 export function recordOf(reply: ReplyValue | undefined): KeyRecord | null {
+  if (reply instanceof EncodedReply) {
+    const [type, ttlMs, version] = (jsonOf(reply) ?? []) as [string?, number?, string?];
+    return type === undefined ? null : { type, ttlMs: ttlMs!, version: `${version}`, value: null };
+  }
   const [type, ttlMs, version, value] = itemsOf(reply);
   if (type === undefined) return null;
   return {
@@ -213,6 +221,8 @@ export async function runConditionally(
   isAtomic = false,
 ): Promise<readonly ReplyValue[]> {
   const token = idempotencyTokenOf(call);
+  if (commands.every((args) => commandKindOf(call, args) === "read"))
+    call.context.unsent.markReadOnly(call.request);
   // WATCH is session state, so this needs a dedicated session.
   return inDedicatedSession(call, database, async (client) => {
     // A retry may send an empty transaction (see below). Bind the token to the request's commands

@@ -2,12 +2,15 @@
 import { isAscii } from "node:buffer";
 import * as z from "zod";
 import type { ReadConsistency } from "../../replica/reads/read-consistency.ts";
+import { ownBuffers } from "../../server/local-client.ts";
+import { TEXT_BYTES_MAX } from "../unsent-responses.ts";
 import { writeHeaders, type HttpCall, route, type HttpRoute } from "../route.ts";
-import { itemsOf, jsonBytes, jsonOf, textOf } from "../json-values.ts";
+import { encodedOutcome, jsonBody, jsonOf } from "../json-responses.ts";
+import { itemsOf, textOf, tooLongForJson } from "../json-values.ts";
 import { parseJson } from "../json-body.ts";
 import { Problem, throwIfError } from "../problem.ts";
 import { callTraced, type HttpCommand, runWrite } from "../run-command.ts";
-import { collectionTypes, documentWrite } from "./collections.ts";
+import { type CollectionPage, collectionTypes, documentWrite } from "./collections.ts";
 import { patchCommands, patchSchema } from "./key-patch.ts";
 import {
   databaseSchema,
@@ -26,8 +29,6 @@ import {
 import { consistencyOf, consistencySchema } from "./consistency.ts";
 import { isNotModified, tagOf } from "./entity-tags.ts";
 
-/** Longer values are always sent as a buffer. */
-const TEXT_BYTES_MAX = 4096;
 const PATH = `${KEYS_PATH}{key}`;
 const PAGE_SIZE_MAX = 10_000;
 
@@ -95,7 +96,9 @@ async function readKey(call: GetCall): Promise<unknown> {
   const key = keyOf(call);
   const consistency = consistencyOf(call, query.consistency);
   const client = context.sessionPool.reader(user, query.db, consistency);
-  const record = recordOf(await callTraced(call, client, ["KV.RECORD", key]));
+  const found = await callTraced(call, client, ["KV.RECORD", key]);
+  context.unsent.releaseWhenSent(call, ownBuffers.get(found));
+  const record = recordOf(found);
   if (record === null) throw new Problem("NOT_FOUND", "there is no such key");
   if (record.ttlMs >= 0) reply.header("kvorum-ttl", String(record.ttlMs / 1000));
   const isJson =
@@ -106,7 +109,8 @@ async function readKey(call: GetCall): Promise<unknown> {
     reply.header("content-type", "application/octet-stream");
     return toResponseBody(record.value);
   }
-  return describe(record, record.value.length, jsonBytes(record.value), null);
+  const page: CollectionPage = { write: (json) => json.value(itemsOf(found)[3]!), cursor: null };
+  return describe(call, record, record.value.length, page);
 }
 
 /** Sets the `ETag` header. If the client already has this version, sends 304 and returns true. */
@@ -123,9 +127,14 @@ function toResponseBody(value: Buffer): Buffer | string {
   return value.length <= TEXT_BYTES_MAX && isAscii(value) ? value.toString("latin1") : value;
 }
 
-function describe(record: KeyRecord, size: number, value: unknown, cursor: string | null): unknown {
+function describe(call: GetCall, record: KeyRecord, size: number, page: CollectionPage): unknown {
   const { type, ttlMs, version } = record;
-  return { type, ttl: ttlMs < 0 ? null : ttlMs / 1000, version, size, value, cursor };
+  const head = JSON.stringify({ type, ttl: ttlMs < 0 ? null : ttlMs / 1000, version, size });
+  return jsonBody(call, (json) => {
+    json.text(`${head.slice(0, -1)},"value":`);
+    page.write(json);
+    json.text(`,"cursor":${JSON.stringify(page.cursor)}}`);
+  });
 }
 
 /** Reads the size, version and one page of a collection in one transaction. */
@@ -135,15 +144,16 @@ async function readCollection(
   key: Buffer,
   seen: KeyRecord,
 ): Promise<unknown> {
-  const { cursor, limit } = call.query;
+  const { db, cursor, limit } = call.query;
   const form = collectionTypes.get(seen.type)!;
   const commands = [
     ["KV.RECORD", key],
     [...form.sizeCommand.split(" "), key],
     form.read(key, cursor, limit),
   ];
-  const reply = await runTransaction(call, call.query.db, commands, undefined, freshness);
-  const [latest, size, part] = itemsOf(reply);
+  const { format = "typed" } = form;
+  const reply = await runTransaction({ ...call, format }, db, commands, undefined, freshness);
+  const [latest, count, part] = itemsOf(reply);
   const record = recordOf(latest);
   if (record === null) throw new Problem("NOT_FOUND", "there is no such key");
   if (record.type !== seen.type) {
@@ -153,8 +163,10 @@ async function readCollection(
   if (part!.kind === "error")
     throw new Problem("ERR", "invalid cursor for this key: use the cursor from the previous page");
   if (sendIfNotModified(call, record, true)) return undefined;
-  const { value, cursor: next } = form.pageOf(part!, cursor, limit);
-  return describe(record, Number(textOf(size)), value, next);
+  const outcome = encodedOutcome(format, part!);
+  if (outcome === null) throw tooLongForJson(true);
+  const [size, end] = [Number(jsonOf(throwIfError(count!))), Number(cursor) + limit];
+  return describe(call, record, size, form.pageOf(outcome, end > size ? null : `${end}`, limit));
 }
 
 const putKey = route({
@@ -300,7 +312,11 @@ const patchKey = route({
     // A failed command changes nothing, but a TTL after it would still be set.
     const isAtomic = commands.length > 1 && call.body.ttl !== undefined;
     const replies = await runWrites(call, call.query.db, key, commands, isAtomic);
-    return { results: replies.map(jsonOf) };
+    return jsonBody(call, (json) => {
+      json.text('{"results":');
+      json.value({ kind: "array", items: replies });
+      json.text("}");
+    });
   },
 });
 

@@ -6,6 +6,8 @@ import { afterEach, describe, expect, test } from "vitest";
 import { changeLimits, limits } from "../../base/limits/limits.ts";
 import { AccessControl } from "../../server/features/acl/access-control.ts";
 import { basicAuth, HttpTester } from "../testing/http-tester.ts";
+import { Problem } from "../problem.ts";
+import { upstashFailure } from "./errors.ts";
 
 let http: HttpTester;
 afterEach(async () => {
@@ -53,6 +55,10 @@ describe("formats", () => {
     expect(await send("/echo/a%FF")).toBe('200 {"result":{"base64":"Yf8="}}');
     expect(await send("", '["ECHO", {"base64": "Yf8="}]', BASE64)).toBe('200 {"result":"Yf8="}');
     expect(await send("/echo/OK", undefined, BASE64)).toBe('200 {"result":"T0s="}');
+  });
+
+  test("an error of one word is unchanged", () => {
+    expect(upstashFailure(Problem.ofScript("SOLDOUT")).body).toBe('{"error":"SOLDOUT"}');
   });
 
   test("64-bit integers are exact in both directions", async () => {

@@ -1,11 +1,12 @@
 // Serves the Upstash REST protocol with the code of the command, batch and transaction endpoints.
 // It is not an `HttpRoute`, because its paths, tokens and errors differ from those in OpenAPI.
-import type { FastifyInstance, FastifyReply, FastifyRequest } from "fastify";
+import type { FastifyInstance, FastifyReply } from "fastify";
 import { limits } from "../../base/limits/limits.ts";
 import type { ReadConsistency } from "../../replica/reads/read-consistency.ts";
 import type { ReplyValue } from "../../resp/reply-reader.ts";
 import { requireSameSite } from "../guard.ts";
 import type { RequestUser } from "../http-session-pool.ts";
+import { outcomesBody } from "../json-responses.ts";
 import { Problem } from "../problem.ts";
 import type { HttpCall, HttpContext } from "../route.ts";
 import { executeBatch, executeCommand } from "../routes/commands.ts";
@@ -14,7 +15,7 @@ import { runConditionally } from "../routes/key-request.ts";
 import { errorOf } from "../run-batch.ts";
 import { commandKindOf, type HttpCommand } from "../run-command.ts";
 import { isUpstashUrl, UPSTASH_PATH } from "./errors.ts";
-import { confirmationEvents, messageEvent, outcomeJson } from "./replies.ts";
+import { confirmationEvents, messageEvent } from "./replies.ts";
 import { encodingOf, parseRequest } from "./requests.ts";
 
 /** The supported methods. HEAD is not among them, because any request can write. */
@@ -25,7 +26,6 @@ const DATABASE = 0;
 
 /** Adds the endpoint. The application must rewrite all URLs of the protocol to `UPSTASH_PATH`. */
 export function serveUpstash(app: FastifyInstance, context: HttpContext): void {
-  const users = new WeakMap<FastifyRequest, RequestUser>();
   app.route({
     method: [...UPSTASH_METHODS],
     url: UPSTASH_PATH,
@@ -38,18 +38,18 @@ export function serveUpstash(app: FastifyInstance, context: HttpContext): void {
         throw new Problem("NOT_FOUND", `the path must start with ${UPSTASH_PATH}`);
       // Unlike with the other endpoints, a GET request can write.
       requireSameSite(request.headers);
-      users.set(request, await context.logins.upstashUserOf(request));
+      request.setDecorator("user", await context.logins.upstashUserOf(request));
     },
     handler: (request, reply) => {
-      const user = users.get(request)!;
-      return respond({ context, request, reply, user, protocol: 2, query: null, body: null });
+      const user = request.getDecorator<RequestUser>("user");
+      const format = encodingOf(request);
+      return respond({ context, request, reply, user, format, query: null, body: null });
     },
   });
 }
 
-async function respond(call: HttpCall): Promise<string | FastifyReply> {
+async function respond(call: HttpCall): Promise<string | Buffer | FastifyReply> {
   const { context, request, reply } = call;
-  const encoding = encodingOf(request);
   const consistency = consistencyOf(call, "linearizable");
   const wanted = parseRequest(request);
   if (wanted.kind === "subscribe") {
@@ -60,21 +60,14 @@ async function respond(call: HttpCall): Promise<string | FastifyReply> {
     });
     return reply;
   }
-  let json: string;
-  if (wanted.kind === "command") {
-    const result = await executeCommand(call, DATABASE, wanted.command, consistency);
-    context.unsent.checkJson(call, result, false);
-    json = outcomeJson(result, encoding);
-  } else {
-    const replies = await (wanted.kind === "pipeline"
-      ? executePipeline(call, wanted.commands, consistency)
-      : executeTransaction(call, wanted.commands));
-    context.unsent.checkJson(call, replies, false);
-    json = `[${replies.map((each) => outcomeJson(each, encoding)).join()}]`;
-  }
-  context.unsent.add(call, json.length, false);
-  reply.type("application/json; charset=utf-8");
-  return json;
+  let body: string | Buffer;
+  if (wanted.kind === "command")
+    body = await executeCommand(call, DATABASE, wanted.command, consistency);
+  else if (wanted.kind === "pipeline")
+    body = outcomesBody(call, await executePipeline(call, wanted.commands, consistency));
+  else body = outcomesBody(call, await executeTransaction(call, wanted.commands));
+  context.unsent.add(call, body.length);
+  return body;
 }
 
 /** Runs the valid commands, and returns an error in the place of each invalid one. */

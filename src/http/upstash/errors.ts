@@ -20,6 +20,7 @@ export function upstashFailure({ status, code, message }: Problem): {
   // The protocol reports a failed command, such as one with WRONGTYPE, with status 400.
   return {
     status: status === 409 ? 400 : status,
-    body: JSON.stringify({ error: `${code} ${message}` }),
+    // An error of one word is both the code and the message.
+    body: JSON.stringify({ error: message === code ? code : `${code} ${message}` }),
   };
 }

@@ -1,30 +1,6 @@
-// Formats RESP2 replies and Pub/Sub messages for the Upstash REST protocol.
-import type { ReplyValue } from "../../resp/reply-reader.ts";
-import { unmarkScriptError } from "../../resp/script-error-mark.ts";
+// Formats Pub/Sub messages for the Upstash REST protocol.
 import type { ChannelNames } from "../../resp/values.ts";
 import { jsonBytes } from "../json-values.ts";
-
-/** How strings are written. With `utf8`, bytes that are not valid UTF-8 become `{base64}`. */
-export type ResultEncoding = "utf8" | "base64";
-
-/** Returns the JSON text of a command's outcome: `{"result": ...}` or `{"error": ...}`. */
-export function outcomeJson(reply: ReplyValue, encoding: ResultEncoding): string {
-  if (reply.kind === "error")
-    return JSON.stringify({ error: unmarkScriptError(reply.text) ?? reply.text });
-  // Clients expect the status OK without encoding, but only if it is the whole result.
-  const isOk = reply.kind === "simple" && reply.text === "OK";
-  return `{"result":${isOk ? '"OK"' : valueJson(reply, encoding)}}`;
-}
-
-/** An integer that a JavaScript client would round is sent as a string, as GET returns it. */
-function valueJson(reply: ReplyValue, encoding: ResultEncoding): string {
-  if (reply.kind === "nil") return "null";
-  if (reply.kind === "integer" && Number.isSafeInteger(Number(reply.text))) return reply.text;
-  if (reply.kind === "boolean") return reply.value ? "1" : "0";
-  if ("items" in reply) return `[${reply.items.map((item) => valueJson(item, encoding)).join()}]`;
-  const bytes = "bytes" in reply ? reply.bytes : Buffer.from(reply.text);
-  return JSON.stringify(encoding === "utf8" ? jsonBytes(bytes) : bytes.toString(encoding));
-}
 
 /** Returns the events that confirm the subscriptions of a stream. */
 export function confirmationEvents({ channels, patterns }: ChannelNames<Buffer>): string {

@@ -3,7 +3,7 @@ import type { FastifyRequest } from "fastify";
 import * as z from "zod";
 import { limits } from "../../base/limits/limits.ts";
 import type { ChannelNames } from "../../resp/values.ts";
-import { isWellFormed, NOT_UNICODE, parseJson } from "../json-body.ts";
+import { NOT_UNICODE, parseJson } from "../json-body.ts";
 import { argOf, base64Schema } from "../json-values.ts";
 import { Problem } from "../problem.ts";
 import {
@@ -16,7 +16,6 @@ import {
 import type { HttpCommand } from "../run-command.ts";
 import { unknownNameText, validate } from "../validation.ts";
 import { UPSTASH_PATH } from "./errors.ts";
-import type { ResultEncoding } from "./replies.ts";
 
 /** What a request asks for. */
 export type UpstashRequest =
@@ -28,7 +27,7 @@ export type UpstashRequest =
 /** The first segments of a path that are not command names. */
 const ENDPOINTS = new Set(["", "pipeline", "multi-exec", "subscribe", "psubscribe"]);
 
-const text = z.string().refine(isWellFormed, NOT_UNICODE);
+const text = z.string().refine((each) => each.isWellFormed(), NOT_UNICODE);
 const argument = z.union([text, z.number(), z.boolean(), base64Schema], {
   error: "an argument must be a string, a number, a boolean or {base64}",
 });
@@ -107,7 +106,7 @@ function subscriptionOf(name: string, names: Buffer[], body: Buffer): ChannelNam
  * Returns the encoding of strings that a request asks for.
  * @throws Problem if the request asks for a response format that is not supported.
  */
-export function encodingOf({ headers }: FastifyRequest): ResultEncoding {
+export function encodingOf({ headers }: FastifyRequest): "utf8" | "base64" {
   const { "upstash-encoding": encoding, "upstash-response-format": format = "json" } = headers;
   if (String(format).toLowerCase() !== "json")
     throw new Problem("ERR", "the only supported Upstash-Response-Format is json");

@@ -46,17 +46,13 @@ export class BufferedInput {
     return this.#windowOffset + this.at;
   }
 
-  /** Runs a step. @throws DbError `BAD_FILE` if the input ends before the step is complete. */
-  async parse<T>(step: () => T): Promise<T> {
-    for (;;) {
-      const from = this.at;
-      try {
-        return step();
-      } catch (error) {
-        if (error !== NEEDS_MORE) throw error;
-        this.at = from;
-        if (!(await this.ensure(this.#neededEnd - from))) throw this.truncatedError();
-      }
+  /** Runs a step, at once if it can. @throws DbError `BAD_FILE` if the input ends within it. */
+  parse<T>(step: () => T): T | Promise<T> {
+    const from = this.at;
+    try {
+      return step();
+    } catch (error) {
+      return this.#refill(error, from).then(() => this.parse(step));
     }
   }
 
@@ -68,9 +64,7 @@ export class BufferedInput {
         for (from = this.at; shouldContinue(); from = this.at) step();
         return;
       } catch (error) {
-        if (error !== NEEDS_MORE) throw error;
-        this.at = from;
-        if (!(await this.ensure(this.#neededEnd - from))) throw this.truncatedError();
+        await this.#refill(error, from);
       }
     }
   }
@@ -150,6 +144,12 @@ export class BufferedInput {
   /** @param clause The text after the name, such as `is empty`. */
   badFileError(clause: string): DbError {
     return new DbError("BAD_FILE", `${this.name} ${clause}`);
+  }
+
+  async #refill(error: unknown, from: number): Promise<void> {
+    if (error !== NEEDS_MORE) throw error;
+    this.at = from;
+    if (!(await this.ensure(this.#neededEnd - from))) throw this.truncatedError();
   }
 
   #updateChecksum(): void {

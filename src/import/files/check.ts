@@ -12,7 +12,7 @@ import { BufferedInput } from "./buffered-input.ts";
 import { openNode } from "./large-value.ts";
 import { withTypeByte } from "./payload.ts";
 import { isRdb, RdbFile, type RdbKey } from "./rdb-file.ts";
-import { RdbInput } from "./rdb-input.ts";
+import { bytesIn, RdbInput } from "./rdb-input.ts";
 import type { ValuePart } from "./rdb-values.ts";
 
 /** What the files contain. Keys count only in the selected databases, and commands in all. */
@@ -95,7 +95,8 @@ async function checkValues(input: BufferedInput, signal: AbortSignal): Promise<v
     async part(key, part) {
       signal.throwIfAborted();
       if (await isValidPart(key, part, elements)) return;
-      throw input.corruptError(`the value of ${keyText(key.database, key.name)} cannot be read`);
+      const name = keyText(key.database, bytesIn(key.name));
+      throw input.corruptError(`the value of ${name} cannot be read`);
     },
     endKey: () => {},
     library: () => {},
@@ -112,7 +113,7 @@ async function isValidPart(
   if (part.kind === "corrupt") return false;
   // A JSON document was already decoded when it was read.
   if (!("body" in part) || type === RdbForeignType.module2) return true;
-  const { body } = part;
+  const body = part.kind === "whole" ? bytesIn(part.body) : part.body;
   if (isRdbStream(type, version)) {
     const reader = new RdbReader();
     reader.open(body, viewOf(body), 0, body.length);

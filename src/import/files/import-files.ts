@@ -142,13 +142,8 @@ class FileImport {
         (await librariesAt("the file", address, report)) ?? new Map<string, Buffer>();
       if (plan.onlyCompares) await requireLibraries(libraries, plan.target, report);
       else {
-        const link = new ServerLink("Kvorum", plan.target, 0);
-        try {
-          for (const code of libraries.values())
-            await loadLibrary(link, report, code, plan.existing);
-        } finally {
-          link.close();
-        }
+        using link = new ServerLink("Kvorum", plan.target, 0);
+        for (const code of libraries.values()) await loadLibrary(link, report, code, plan.existing);
       }
       if (keysIn(plan, source) === 0 && plan.deletes) {
         throw new DbError(
@@ -175,24 +170,20 @@ class FileImport {
       if (file !== null) await loadKeys(file, plan, report, false);
       return this.#bytes === null ? requireEnd(input) : undefined;
     }
-    const journal = new ImportJournal(plan, report);
+    using journal = new ImportJournal(plan, report);
+    await journal.restart(journal.point);
+    await journal.lock().catch((error: unknown) => journal.abandon(error));
     try {
-      await journal.restart(journal.point);
-      await journal.lock().catch((error: unknown) => journal.abandon(error));
-      try {
-        await this.#replay(input, file, journal, { ...plan, target: journal.target });
-      } catch (error) {
-        if (isBadFile(error)) await finishReplay(journal, plan, report);
-        throw error;
-      }
-      await finishReplay(journal, plan, report);
-      if (journal.state.isInDoubt) {
-        report.isComplete = false;
-        const why = "a reply from Kvorum was lost, so commands may have failed unnoticed";
-        report.line.print(`not checked: ${why}. Run the command again with --compare`);
-      }
-    } finally {
-      journal.close();
+      await this.#replay(input, file, journal, { ...plan, target: journal.target });
+    } catch (error) {
+      if (isBadFile(error)) await finishReplay(journal, plan, report);
+      throw error;
+    }
+    await finishReplay(journal, plan, report);
+    if (journal.state.isInDoubt) {
+      report.isComplete = false;
+      const why = "a reply from Kvorum was lost, so commands may have failed unnoticed";
+      report.line.print(`not checked: ${why}. Run the command again with --compare`);
     }
   }
 

@@ -1,18 +1,18 @@
 // Loads the keys of an RDB file into Kvorum. Small keys are pipelined over one lane (connection)
 // per shard while the next keys are read. Large keys are written in parts.
-import { viewOf } from "../../base/bytes.ts";
-import { slotOfKey } from "../../base/slot.ts";
+import { slotOf } from "../../base/slot.ts";
 import { ByteRange } from "../../commands/rdb/byte-range.ts";
 import { RdbType } from "../../commands/rdb/rdb-format.ts";
 import { RdbReader } from "../../commands/rdb/rdb-reader.ts";
 import { tokenOf } from "../../commands/locks/held-locks.ts";
 import { DATABASE_COUNT } from "../../storage/keyspace.ts";
 import { errorCodeOf } from "../../resp/error-replies.ts";
+import { itemsOf, ReplyReader } from "../../resp/reply-reader.ts";
 import { CommandBuffer } from "../command-buffer.ts";
 import {
   UNSUPPORTED_DATABASE,
   isTransient,
-  isRejection,
+  rejectionText,
   isDatabaseSelected,
   keyText,
   withRetries,
@@ -20,7 +20,7 @@ import {
 } from "../context.ts";
 import { hasNewerLock, NEWER_LOCK } from "../held-lock.ts";
 import { loadLibrary } from "../libraries.ts";
-import { ServerLink, ServerRejection } from "../server-link.ts";
+import { bytesOf, ServerLink, ServerRejection } from "../server-link.ts";
 import { hasTimedFields, deferExpiry, withDeferredFields } from "../replay/deferred-expiries.ts";
 import { ImportLanes } from "../replay/lanes.ts";
 import type { ExpiryFlags } from "../replay/rewrites.ts";
@@ -29,24 +29,21 @@ import { ScriptLoader } from "../script-loader.ts";
 import { LargeValue } from "./large-value.ts";
 import { payloadOf, withTypeByte } from "./payload.ts";
 import type { RdbFile, RdbKey, RdbSink } from "./rdb-file.ts";
+import { bytesIn, rangeOf } from "./rdb-input.ts";
 import type { ValuePart } from "./rdb-values.ts";
 
 const PIPELINE_BYTES = 1024 * 1024;
 const PIPELINE_KEYS = 4_000;
+const SET = rangeOf(Buffer.from("SET"));
 
-/** The commands for one lane, one per key. */
+/** The unsent commands for one lane, one per key. */
 interface KeyPipeline {
   readonly commands: CommandBuffer;
-  readonly keys: RdbKey[];
-}
-
-/** A pipeline that has not been sent yet. */
-interface UnsentPipeline extends KeyPipeline {
   /**
-   * For each key that has the format of a lock and may replace an existing key, its fencing token.
-   * See `held-lock.ts`.
+   * By command, the fencing token of each key that has the format of a lock and may replace an
+   * existing key. See `held-lock.ts`.
    */
-  readonly tokens: Map<RdbKey, number>;
+  readonly tokens: Map<number, number>;
 }
 
 /**
@@ -61,14 +58,10 @@ export async function loadKeys(
   report: ImportReport,
   defersExpiries: boolean,
 ): Promise<Omit<ExpiryFlags, "hasLateExpiries">> {
-  const loader = new KeyLoader(plan, report, defersExpiries);
-  try {
-    await file.read(loader);
-    const { hasTimedKeys, hasTimedFields: hasFields } = loader;
-    return { hasExpiries: hasTimedKeys || hasFields, hasTimedFields: hasFields };
-  } finally {
-    await loader.close();
-  }
+  await using loader = new KeyLoader(plan, report, defersExpiries);
+  await file.read(loader);
+  const { hasTimedKeys, hasTimedFields: hasFields } = loader;
+  return { hasExpiries: hasTimedKeys || hasFields, hasTimedFields: hasFields };
 }
 
 class KeyLoader implements RdbSink {
@@ -84,7 +77,7 @@ class KeyLoader implements RdbSink {
   #database = -1;
   #lanes = new ImportLanes([]);
   #links: ServerLink[] = [];
-  #pipelines: UnsentPipeline[] = [];
+  #pipelines: KeyPipeline[] = [];
   #bytes = 0;
   #keys = 0;
   /** The pipelines in flight. Resolves with their first error, or null. */
@@ -101,18 +94,19 @@ class KeyLoader implements RdbSink {
     this.#keepsExisting = plan.existing === "keep";
   }
 
-  async part(key: RdbKey, part: ValuePart): Promise<void> {
+  part(key: RdbKey, part: ValuePart): Promise<void> | void {
     if (key !== this.#key) {
       this.#key = key;
       this.#isSkipped = !this.#shouldLoad(key);
-      if (!this.#isSkipped && key.database !== this.#database) await this.#select(key.database);
+      if (!this.#isSkipped && key.database !== this.#database)
+        return this.#select(key.database).then(() => this.part(key, part));
     }
     if (this.#isSkipped) return;
     this.hasTimedFields ||= hasTimedFields(key.type, key.version);
     if (part.kind === "whole") this.#addWhole(key, part.body);
     else if (part.kind === "refused") this.#fail(key, part.reason);
     else if (part.kind === "corrupt") this.#fail(key, "its value is corrupt");
-    else await this.#tryLarge(key, () => this.#addPart(key, part));
+    else return this.#tryLarge(key, () => this.#addPart(key, part));
   }
 
   endKey(key: RdbKey): Promise<void> | void {
@@ -121,12 +115,8 @@ class KeyLoader implements RdbSink {
   }
 
   async library(code: Buffer): Promise<void> {
-    const link = new ServerLink("Kvorum", this.#plan.target, 0);
-    try {
-      await loadLibrary(link, this.#report, code, this.#plan.existing);
-    } finally {
-      link.close();
-    }
+    using link = new ServerLink("Kvorum", this.#plan.target, 0);
+    await loadLibrary(link, this.#report, code, this.#plan.existing);
   }
 
   async script(code: Buffer): Promise<void> {
@@ -142,7 +132,7 @@ class KeyLoader implements RdbSink {
   }
 
   /** Sends the completely read keys, even if the file turned out to be corrupt, and disconnects. */
-  async close(): Promise<void> {
+  async [Symbol.asyncDispose](): Promise<void> {
     try {
       await this.#drain();
       await this.#large?.discard();
@@ -184,51 +174,43 @@ class KeyLoader implements RdbSink {
     return this.#defersExpiries ? deferExpiry(timeMs) : timeMs;
   };
 
-  #addWhole(key: RdbKey, body: Buffer): void {
+  #addWhole(key: RdbKey, body: ByteRange): void {
     const { name, type, version } = key;
     const isTimed = this.#defersExpiries && hasTimedFields(type, version);
     const string = this.#string;
     let payload: Buffer | null = null;
     if (type === RdbType.string) {
-      this.#reader.open(body, viewOf(body), 0, body.length);
+      this.#reader.open(body.bytes, body.view, body.offset, body.offset + body.length);
       if (!this.#reader.string(string)) return this.#fail(key, "its value is corrupt");
     } else {
       payload = isTimed
-        ? withDeferredFields(withTypeByte(type, body), version)
-        : payloadOf(type, body, version);
+        ? withDeferredFields(withTypeByte(type, bytesIn(body)), version)
+        : payloadOf(type, bytesIn(body), version);
       if (payload === null) return this.#fail(key, "its value is corrupt");
     }
-    const lane = this.#lanes.count === 1 ? 0 : this.#lanes.of(slotOfKey(name));
-    const { commands, keys, tokens } = (this.#pipelines[lane] ??= {
-      commands: new CommandBuffer(),
-      keys: [],
+    const lanes = this.#lanes;
+    const lane = lanes.count === 1 ? 0 : lanes.of(slotOf(name.view, name.offset, name.length));
+    const { commands, tokens } = (this.#pipelines[lane] ??= {
+      commands: new CommandBuffer(Math.ceil(PIPELINE_BYTES / lanes.count)),
       tokens: new Map(),
     });
     const before = commands.byteCount;
     const time = this.#timeOf(key.expireAtMs);
     if (payload === null) {
       // SET is cheaper for Kvorum than RESTORE.
-      commands
-        .begin(3 + (time === 0 ? 0 : 2) + (this.#keepsExisting ? 1 : 0))
-        .arg("SET")
-        .arg(name);
-      commands.range(string.bytes, string.view, string.offset, string.length);
+      commands.begin(3 + (time === 0 ? 0 : 2) + (this.#keepsExisting ? 1 : 0));
+      commands.range(SET).range(name).range(string);
       if (time !== 0) commands.arg("PXAT").arg(String(time));
       if (this.#keepsExisting) commands.arg("NX");
       else if (time !== 0) {
-        const token = tokenOf(string.bytes.subarray(string.offset, string.offset + string.length));
-        if (token !== 0) tokens.set(key, token);
+        const token = tokenOf(bytesIn(string));
+        if (token !== 0) tokens.set(commands.count - 1, token);
       }
     } else {
-      commands
-        .begin(this.#keepsExisting ? 5 : 6)
-        .arg("RESTORE")
-        .arg(name)
-        .arg(String(time));
-      commands.arg(payload).arg("ABSTTL");
+      commands.begin(this.#keepsExisting ? 5 : 6);
+      commands.arg("RESTORE").range(name).arg(String(time)).arg(payload).arg("ABSTTL");
       if (!this.#keepsExisting) commands.arg("REPLACE");
     }
-    keys.push(key);
     this.#keys++;
     this.#bytes += commands.byteCount - before;
   }
@@ -260,15 +242,18 @@ class KeyLoader implements RdbSink {
     try {
       await step();
     } catch (error) {
-      if (!isRejection(error)) throw error;
-      this.#fail(key, error.message);
+      this.#fail(key, rejectionText(error));
     }
   }
 
   #fail(key: RdbKey, reason: string): void {
-    if (key === this.#key) this.#isSkipped = true;
+    this.#isSkipped = true;
+    this.#failName(bytesIn(key.name), reason);
+  }
+
+  #failName(name: Uint8Array, reason: string): void {
     this.#report.counts.failed++;
-    this.#report.notCopied(`${keyText(key.database, key.name)}: ${reason}`);
+    this.#report.notCopied(`${keyText(this.#database, name)}: ${reason}`);
   }
 
   /** Waits for the pipelines in flight, and then sends the queued ones. */
@@ -294,52 +279,56 @@ class KeyLoader implements RdbSink {
   }
 
   /** Rejects the locks that would replace newer ones, and returns the other commands. */
-  async #withoutOldLocks(link: ServerLink, pipeline: UnsentPipeline): Promise<KeyPipeline> {
-    const rejected = new Set<RdbKey>();
-    const check = async ([key, token]: [RdbKey, number]): Promise<void> => {
+  async #withoutOldLocks(link: ServerLink, pipeline: KeyPipeline): Promise<CommandBuffer> {
+    const { commands, tokens } = pipeline;
+    const rejected = new Set<number>();
+    const check = async ([at, token]: [number, number]): Promise<void> => {
+      const name = keyOf(commands.at(at));
       try {
-        if (!(await withRetries(this.#report, () => hasNewerLock(link, key.name, token)))) return;
-        this.#fail(key, NEWER_LOCK);
+        if (!(await withRetries(this.#report, () => hasNewerLock(link, name, token)))) return;
+        this.#failName(name, NEWER_LOCK);
       } catch (error) {
-        if (!isRejection(error)) throw error;
-        this.#fail(key, error.message);
+        this.#failName(name, rejectionText(error));
       }
-      rejected.add(key);
+      rejected.add(at);
     };
-    await Promise.all([...pipeline.tokens].map(check));
-    if (rejected.size === 0) return pipeline;
-    const rest: KeyPipeline = { commands: new CommandBuffer(), keys: [] };
-    for (const [at, key] of pipeline.keys.entries()) {
-      if (rejected.has(key)) continue;
-      rest.commands.addFrom(pipeline.commands, at);
-      rest.keys.push(key);
-    }
+    await Promise.all([...tokens].map(check));
+    if (rejected.size === 0) return commands;
+    const rest = new CommandBuffer();
+    for (let at = 0; at < commands.count; at++) if (!rejected.has(at)) rest.addFrom(commands, at);
     return rest;
   }
 
   /** Sends a pipeline with retries, so each command may run more than once. */
-  async #send(link: ServerLink, pipeline: UnsentPipeline): Promise<void> {
+  async #send(link: ServerLink, pipeline: KeyPipeline): Promise<void> {
     const { counts, line } = this.#report;
     let left = await this.#withoutOldLocks(link, pipeline);
     await withRetries(this.#report, async () => {
-      const { commands, keys } = left;
+      const commands = left;
       const replies = await (await link.pipeline())(commands);
-      left = { commands: new CommandBuffer(), keys: [] };
+      left = new CommandBuffer();
       let transientError: ServerRejection | null = null;
-      for (const [at, reply] of replies.entries()) {
+      for (let at = 0; at < replies.length; at++) {
+        const reply = replies[at]!;
         if (reply.kind !== "error") counts[reply.kind === "nil" ? "kept" : "copied"]++;
         else if (errorCodeOf(reply.text) === "BUSYKEY") counts.kept++;
         else {
           const rejection = new ServerRejection(link.name, reply.text);
           if (isTransient(rejection)) {
             transientError = rejection;
-            left.commands.addFrom(commands, at);
-            left.keys.push(keys[at]!);
-          } else this.#fail(keys[at]!, rejection.message);
+            left.addFrom(commands, at);
+          } else this.#failName(keyOf(commands.at(at)), rejection.message);
         }
       }
       if (transientError !== null) throw transientError;
     });
     line.clearWait();
   }
+}
+
+/** Returns the first argument of an encoded command. */
+function keyOf(command: Buffer): Buffer {
+  const reader = new ReplyReader();
+  reader.push(command);
+  return bytesOf(itemsOf(reader.next()!)[1]);
 }

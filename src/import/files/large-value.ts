@@ -2,7 +2,6 @@
 // key.
 import { viewOf } from "../../base/bytes.ts";
 import { DbError } from "../../base/errors.ts";
-import { ByteRange } from "../../commands/rdb/byte-range.ts";
 import { ElementReader } from "../../commands/rdb/element-reader.ts";
 import { RdbStreamType } from "../../commands/rdb/rdb-format.ts";
 import { StreamNodeReader } from "../../commands/rdb/stream-node-reader.ts";
@@ -19,7 +18,7 @@ import { Spool } from "../spool.ts";
 import { BufferedInput } from "./buffered-input.ts";
 import { payloadOf, withTypeByte } from "./payload.ts";
 import type { RdbKey } from "./rdb-file.ts";
-import { RdbInput } from "./rdb-input.ts";
+import { bytesIn, rangeOf, RdbInput } from "./rdb-input.ts";
 
 /** Limits for one transaction, so that Kvorum does not stall. A single element may exceed them. */
 const PAGE_ELEMENTS_MAX = 10_000;
@@ -67,7 +66,7 @@ export class LargeValue {
     this.#link = link;
     this.#retry = retry;
     this.#key = key;
-    this.#staging = new StagingKey(link, key.name);
+    this.#staging = new StagingKey(link, Buffer.from(bytesIn(key.name)));
     this.#timeOf = timeOf;
   }
 
@@ -91,11 +90,7 @@ export class LargeValue {
         hasMore = reader.next();
       }
       const page = new CommandBuffer().add("MULTI");
-      page
-        .begin(2 + argCount)
-        .arg(add)
-        .arg(this.#staging.name)
-        .argsFrom(args);
+      page.begin(2 + argCount, add, this.#staging.name).argsFrom(args);
       for (let at = 0; at < expiries.count; at++) page.addFrom(expiries, at);
       await this.#write(page, count);
     }
@@ -145,19 +140,15 @@ export class LargeValue {
   #addElement(reader: ElementReader, args: CommandBuffer, expiries: CommandBuffer): number {
     const { name, value, record, expireAt } = reader;
     if (record === RecordType.zset) args.arg(String(reader.score).replace("Infinity", "inf"));
-    args.range(name.bytes, name.view, name.offset, name.length);
+    args.range(name);
     if (record === RecordType.list) return 1;
-    if (record === RecordType.hash) args.range(value.bytes, value.view, value.offset, value.length);
+    if (record === RecordType.hash) args.range(value);
     this.#staging.recordFieldExpiry(expireAt === NO_EXPIRY ? 0 : this.#timeOf(expireAt));
     if (expireAt !== NO_EXPIRY) {
       this.#countCommand = null;
       const { write, keyword } = TIMES.get(record)!;
-      expiries.begin(6).arg(write).arg(this.#staging.name);
-      expiries
-        .arg(String(this.#timeOf(expireAt)))
-        .arg(keyword)
-        .arg("1");
-      expiries.range(name.bytes, name.view, name.offset, name.length);
+      const time = String(this.#timeOf(expireAt));
+      expiries.begin(6, write, this.#staging.name, time, keyword, "1").range(name);
     }
     return record === RecordType.set ? 1 : 2;
   }
@@ -176,10 +167,7 @@ export class LargeValue {
       while (node.next()) {
         const { fieldValues } = node;
         node.id.write(idView, 0);
-        page
-          .begin(3 + fieldValues.count)
-          .arg("XADD")
-          .arg(this.#staging.name);
+        page.begin(3 + fieldValues.count, "XADD", this.#staging.name);
         page.arg(`${idView.getBigUint64(0)}-${idView.getBigUint64(8)}`);
         for (let at = 0; at < fieldValues.count; at++) page.argument(fieldValues, at);
         if (page.count <= PAGE_ELEMENTS_MAX && page.byteCount < PAGE_BYTES) continue;
@@ -226,9 +214,7 @@ export function openNode(node: StreamNodeReader, firstId: Buffer, pack: Buffer):
   if (firstId.length !== ID_BYTES) return false;
   const id = new StreamId();
   id.read(viewOf(firstId), 0);
-  const range = new ByteRange();
-  range.set(pack, viewOf(pack), 0, pack.length);
-  node.open(range, id);
+  node.open(rangeOf(pack), id);
   return true;
 }
 

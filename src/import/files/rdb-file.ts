@@ -1,6 +1,7 @@
 // Parses an RDB file from its header to its checksum, and passes its keys and function libraries to
 // a sink.
 import { EXPIRY_MS_MAX } from "../../commands/keys/expiry.ts";
+import { ByteRange } from "../../commands/rdb/byte-range.ts";
 import {
   RDB_CHECKSUM_BYTES,
   RDB_HEADER_BYTES,
@@ -14,21 +15,22 @@ import {
   RdbHashType,
 } from "../../commands/rdb/rdb-format.ts";
 import type { BufferedInput } from "./buffered-input.ts";
-import { RdbInput } from "./rdb-input.ts";
+import { bytesIn, rangeOf, RdbInput } from "./rdb-input.ts";
 import { RdbTemplates } from "./rdb-templates.ts";
 import {
   isTypeRead,
   skipModuleData,
   skipModuleValues,
+  skipSmallValue,
   readValue,
   type PartHandler,
   type ValuePart,
 } from "./rdb-values.ts";
 
-/** The name and metadata that precede a value. */
+/** The name and metadata that precede a value. They are valid until `endKey` has finished. */
 export interface RdbKey {
   readonly database: number;
-  readonly name: Buffer;
+  readonly name: ByteRange;
   /** Unix ms, or 0 for no expiration. */
   readonly expireAtMs: number;
   readonly type: number;
@@ -72,6 +74,8 @@ export class RdbFile {
   readonly #templates: RdbTemplates;
   /** In a file without keys, the scripts directly follow the other auxiliary fields. */
   #firstScript: Buffer | null = null;
+  /** The value of the last key, if it was read together with the name. Otherwise it is empty. */
+  readonly #small = { kind: "whole", body: new ByteRange() } as const;
   #database = 0;
   #expireAtMs = 0;
 
@@ -129,10 +133,15 @@ export class RdbFile {
     const step = (): RdbKey | number => this.#next();
     if (this.#firstScript !== null) await sink.script?.(this.#firstScript);
     for (;;) {
-      const next = await input.parse(step);
+      const parsed = input.parse(step);
+      const next = parsed instanceof Promise ? await parsed : parsed;
       if (typeof next !== "number") {
         this.#expireAtMs = 0;
-        await sink.endKey(await this.#readValue(next, sink));
+        const isSmall = this.#small.body.length > 0;
+        const adding = isSmall ? sink.part(next, this.#small) : undefined;
+        if (adding !== undefined) await adding;
+        const ending = sink.endKey(isSmall ? next : await this.#readValue(next, sink));
+        if (ending !== undefined) await ending;
       } else if (next === RdbOpcode.end) return this.#readChecksum();
       else if (next === RdbOpcode.library)
         await sink.library(await input.parse(() => rdb.string()));
@@ -150,7 +159,8 @@ export class RdbFile {
   async #readValue(saved: RdbKey, sink: RdbSink): Promise<RdbKey> {
     const { type, version } = saved;
     const isTemplate = isTemplateType(type, version);
-    const key = isTemplate ? { ...saved, type: RdbHashType.plain } : saved;
+    const name = rangeOf(Buffer.from(bytesIn(saved.name)));
+    const key = { ...saved, name, type: isTemplate ? RdbHashType.plain : type };
     const onPart: PartHandler = (part) => sink.part(key, part);
     await (isTemplate
       ? this.#templates.readHash(type, onPart)
@@ -158,7 +168,7 @@ export class RdbFile {
     return key;
   }
 
-  /** Reads a key or an opcode. An opcode's operands are also consumed if they are short. */
+  /** Reads a key or an opcode, and its value or operands if they are short. */
   #next(): RdbKey | number {
     const rdb = this.#rdb;
     const { input } = rdb;
@@ -192,7 +202,9 @@ export class RdbFile {
       default:
         if (!isTypeRead(type, version))
           throw input.corruptError(`value type ${type} is not supported by Kvorum`);
-        const name = rdb.string();
+        const [name, from] = [rdb.range(), input.at];
+        skipSmallValue(rdb, type, version);
+        this.#small.body.set(input.bytes, input.view, from, input.at - from);
         return { database: this.#database, name, expireAtMs: this.#expireAtMs, type, version };
     }
   }

@@ -1,5 +1,6 @@
 // Reads the length and string encodings of the RDB format from a buffered input. Strings can be
 // skipped without being decompressed.
+import { viewOf } from "../../base/bytes.ts";
 import { limits } from "../../base/limits/limits.ts";
 import { ByteRange } from "../../commands/rdb/byte-range.ts";
 import {
@@ -73,15 +74,20 @@ export class RdbInput {
     this.#decompressedBytes += decompressedSize ?? 0;
   }
 
-  /** Reads and decodes a string into a new buffer. */
-  string(): Buffer {
+  /** Reads and decodes a string. The result is valid until the next string or step. */
+  range(): ByteRange {
     const { input } = this;
     const from = input.at;
     this.skipString();
     const range = this.#range;
     this.#reader.open(input.bytes, input.view, from, input.at);
     if (!this.#reader.string(range)) throw input.corruptError("a string cannot be decoded");
-    return Buffer.from(range.bytes.subarray(range.offset, range.offset + range.length));
+    return range;
+  }
+
+  /** Reads and decodes a string into a new buffer. */
+  string(): Buffer {
+    return Buffer.from(bytesIn(this.range()));
   }
 
   #length(first: number): number {
@@ -92,6 +98,18 @@ export class RdbInput {
     if (first === LENGTH_64) return Number(input.view.getBigUint64(input.consume(8)));
     throw input.corruptError("unknown length encoding");
   }
+}
+
+/** Returns a view of the bytes in a range. */
+export function bytesIn({ bytes, offset, length }: ByteRange): Uint8Array {
+  return bytes.subarray(offset, offset + length);
+}
+
+/** Returns a range that covers all of `bytes`. */
+export function rangeOf(bytes: Uint8Array): ByteRange {
+  const range = new ByteRange();
+  range.set(bytes, viewOf(bytes), 0, bytes.length);
+  return range;
 }
 
 /** Encodes a length in the 32-bit RDB form. */

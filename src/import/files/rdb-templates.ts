@@ -6,7 +6,7 @@ import { limits } from "../../base/limits/limits.ts";
 import { ByteRange } from "../../commands/rdb/byte-range.ts";
 import { ListpackReader } from "../../commands/rdb/listpack-reader.ts";
 import { RdbTemplateType, TemplateNameForm } from "../../commands/rdb/rdb-format.ts";
-import { lengthBytes, type RdbInput } from "./rdb-input.ts";
+import { lengthBytes, rangeOf, type RdbInput } from "./rdb-input.ts";
 import { PART_BYTES, type PartHandler, WHOLE_BYTES_MAX } from "./rdb-values.ts";
 
 /** The memory that a name takes in addition to its bytes. */
@@ -50,8 +50,9 @@ export class RdbTemplates {
       count++;
       bytes += name.length + value.length;
       if (bytes < PART_BYTES && index + 1 < names.length) continue;
-      const kind = count === names.length && bytes <= WHOLE_BYTES_MAX ? "whole" : "elements";
-      await onPart({ kind, body: Buffer.concat([lengthBytes(count), ...pieces]) });
+      const body = Buffer.concat([lengthBytes(count), ...pieces]);
+      const isWhole = count === names.length && bytes <= WHOLE_BYTES_MAX;
+      await onPart(isWhole ? { kind: "whole", body: rangeOf(body) } : { kind: "elements", body });
       [pieces, count, bytes] = [[], 0, 0];
     }
     if (packed?.next().done === false) throw this.#mismatch();
@@ -122,7 +123,7 @@ export class RdbTemplates {
     return this.#rdb.input.corruptError("the values of a hash do not match its template");
   }
 
-  #length(): Promise<number> {
+  async #length(): Promise<number> {
     return this.#rdb.input.parse(() => this.#rdb.length());
   }
 }

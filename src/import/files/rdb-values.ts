@@ -17,17 +17,18 @@ import {
   RdbStreamType,
   RdbType,
 } from "../../commands/rdb/rdb-format.ts";
+import type { ByteRange } from "../../commands/rdb/byte-range.ts";
 import { JsonBudget, JsonCommandError, tooLarge } from "../../commands/json/budget.ts";
 import { RecordType } from "../../storage/keyspace.ts";
 import { longString } from "./long-string.ts";
-import { lengthBytes, type RdbInput } from "./rdb-input.ts";
+import { lengthBytes, rangeOf, type RdbInput } from "./rdb-input.ts";
 
 /**
  * A value or a part of it. The buffers are valid until the callback that receives them finishes.
  */
 export type ValuePart =
   /** The complete value, as a RESTORE payload without its type and footer. */
-  | { readonly kind: "whole"; readonly body: Buffer }
+  | { readonly kind: "whole"; readonly body: ByteRange }
   /** Some of the elements, encoded like a complete value. */
   | { readonly kind: "elements"; readonly body: Buffer }
   /** The next bytes of a string. */
@@ -48,6 +49,8 @@ export type PartHandler = (part: ValuePart) => Promise<void> | void;
 export const PART_BYTES: number = 1024 * 1024;
 /** The size limit of an unsplit value. A single packed string may be longer than a part. */
 export const WHOLE_BYTES_MAX: number = 8 * 1024 * 1024;
+/** A collection below this size is read in one step, which restarts whenever bytes are missing. */
+const SMALL_BYTES = 16 * 1024;
 /** The binary encodings of a JSON document may take this many times the space of its text. */
 const DOCUMENT_EXPANSION = 4;
 const ID_BYTES = 16;
@@ -56,14 +59,14 @@ const TIME_BYTES = 8;
 const SCORE_WITHOUT_TEXT = 253;
 const ArrayTag = { string: 0, integer: 1, float: 2, shortString: 3 } as const;
 
-/** Reads the value that follows a key. @throws DbError `BAD_FILE`. */
+/** Reads a value that {@link skipSmallValue} has left. @throws DbError `BAD_FILE`. */
 export function readValue(
   rdb: RdbInput,
   type: number,
   version: number,
   onPart: PartHandler,
 ): Promise<void> {
-  if (type === RdbType.string) return readString(rdb, onPart);
+  if (type === RdbType.string) return readLongString(rdb, onPart);
   const form = rdbEncoding(type, version);
   if (form !== undefined) return readCollection(rdb, form, onPart);
   if (isRdbStream(type, version)) return readStream(rdb, type, onPart);
@@ -78,19 +81,37 @@ export function isTypeRead(type: number, version: number): boolean {
   return type === RdbForeignType.module2;
 }
 
-async function readString(rdb: RdbInput, onPart: PartHandler): Promise<void> {
+/** A step that skips most values, so that they cost no promise. Consumes nothing of the others. */
+export function skipSmallValue(rdb: RdbInput, type: number, version: number): void {
   const { input } = rdb;
-  input.startCapture();
-  const long = await input.parse(() => {
-    const head = rdb.stringHeader();
-    if (Math.max(head.size, head.decompressedSize ?? 0) > WHOLE_BYTES_MAX) return head;
-    input.consume(head.size);
-    return null;
-  });
-  const body = input.endCapture();
-  if (long === null) return onPart({ kind: "whole", body });
-  for await (const bytes of longString(input, long)) await onPart({ kind: "text", bytes });
+  const from = input.at;
+  let isSmall = false;
+  if (type === RdbType.string) {
+    const { size, decompressedSize } = rdb.stringHeader();
+    isSmall = Math.max(size, decompressedSize ?? 0) <= WHOLE_BYTES_MAX;
+    if (isSmall) input.consume(size);
+  } else if (!isTemplateType(type, version)) {
+    const [form, end] = [rdbEncoding(type, version), rdb.weight + SMALL_BYTES];
+    for (let left = form ? readCount(rdb, form) : 0; left > 0 && rdb.weight < end; left--) {
+      skipElement(rdb, form!);
+      isSmall = rdb.weight < end;
+    }
+  }
+  if (!isSmall) input.at = from;
 }
+
+async function readLongString(rdb: RdbInput, onPart: PartHandler): Promise<void> {
+  const head = await rdb.input.parse(() => rdb.stringHeader());
+  for await (const bytes of longString(rdb.input, head)) await onPart({ kind: "text", bytes });
+}
+
+/** Reads the start of a collection, and returns the number of its elements or packed strings. */
+function readCount(rdb: RdbInput, form: RdbEncoding): number {
+  if (form.expiry === "relative") rdb.input.consume(TIME_BYTES);
+  return isCounted(form) ? rdb.length() : 1;
+}
+
+const isCounted = (form: RdbEncoding): boolean => form.packing === null || form.nodes !== undefined;
 
 async function readCollection(
   rdb: RdbInput,
@@ -98,26 +119,22 @@ async function readCollection(
   onPart: PartHandler,
 ): Promise<void> {
   const { input } = rdb;
-  const isCounted = form.packing === null || form.nodes !== undefined;
   const firstExpiryBytes = form.expiry === "relative" ? TIME_BYTES : 0;
   const step = (): void => skipElement(rdb, form);
   input.startCapture();
   const { offset } = input;
   const { weight } = rdb;
-  let left = await input.parse(() => {
-    input.consume(firstExpiryBytes);
-    return isCounted ? rdb.length() : 1;
-  });
+  let left = await input.parse(() => readCount(rdb, form));
   const headBytes = input.offset - offset;
   // Older Redis releases wrote empty collections, and Redis skips them when it loads a file.
   if (left === 0) return void input.endCapture();
   let count = await skipOnePart(rdb, left, step);
   const body = input.endCapture();
   if (count === left && rdb.weight - weight <= WHOLE_BYTES_MAX)
-    return onPart({ kind: "whole", body });
+    return onPart({ kind: "whole", body: rangeOf(body) });
   const firstExpiry = Buffer.from(body.subarray(0, firstExpiryBytes));
   for (let bytes = body.subarray(headBytes); ; bytes = input.endCapture()) {
-    const head = isCounted ? [firstExpiry, lengthBytes(count)] : [firstExpiry];
+    const head = isCounted(form) ? [firstExpiry, lengthBytes(count)] : [firstExpiry];
     await onPart({ kind: "elements", body: Buffer.concat([...head, bytes]) });
     left -= count;
     if (left === 0) return;
@@ -187,7 +204,7 @@ async function readStream(rdb: RdbInput, type: number, onPart: PartHandler): Pro
   if (isWhole)
     return onPart({
       kind: "whole",
-      body: Buffer.concat([lengthBytes(nodes), ...pieces, ...groups]),
+      body: rangeOf(Buffer.concat([lengthBytes(nodes), ...pieces, ...groups])),
     });
   const setIdArgs = [`${numbers[1]}-${numbers[2]}`];
   if (type !== RdbStreamType.redis5) {
@@ -263,7 +280,7 @@ class StreamTrailer {
     } while (left > 0);
   }
 
-  #count(): Promise<number> {
+  async #count(): Promise<number> {
     return this.#rdb.input.parse(() => this.#rdb.length());
   }
 
@@ -297,7 +314,7 @@ async function readDocument(rdb: RdbInput, head: Buffer): Promise<ValuePart> {
     const text = jsonTextOf(Buffer.concat([head, saved]), new JsonBudget(null));
     const [start, end] = [Buffer.of(ModuleOpcode.string), Buffer.of(ModuleOpcode.end)];
     const body = Buffer.concat([JSON_HEAD.subarray(1), start, lengthBytes(text.length), text, end]);
-    return { kind: "whole", body };
+    return { kind: "whole", body: rangeOf(body) };
   } catch (error) {
     if (error instanceof CorruptDocument) return { kind: "corrupt" };
     if (!(error instanceof JsonCommandError)) throw error;

@@ -49,65 +49,55 @@ export interface CutoverOptions {
  */
 export async function follow(plan: ImportPlan, cutover: CutoverOptions): Promise<boolean> {
   const [source, target] = await surveyBoth(plan);
-  const report = new ImportReport(plan.signal);
-  const journal = new ImportJournal(plan, report);
-  try {
-    const hasPosition = await acquirePosition(plan, journal, source, target);
-    report.line.print(
-      `from ${source.title} at ${nameOf(plan.source)} to ${target.title} at ${nameOf(plan.target)}`,
+  using report = new ImportReport(plan.signal);
+  using journal = new ImportJournal(plan, report);
+  const hasPosition = await acquirePosition(plan, journal, source, target);
+  report.line.print(
+    `from ${source.title} at ${nameOf(plan.source)} to ${target.title} at ${nameOf(plan.target)}`,
+  );
+  if (journal.state.isEnding) {
+    // The earlier import had begun to restore the real expiration times, so no more commands may
+    // be replayed, although Redis may have received further writes.
+    await finishReplay(journal, plan, report);
+    const state =
+      "the import was interrupted while it was finishing, and cannot resume replication";
+    const choice =
+      "To see the differences, use --compare instead of --follow or --finish. Alternatively, " +
+      RESTART_ADVICE;
+    throw new DbError(
+      "REFUSED",
+      `not compared: ${state}. ${remainingDataText(journal.state)} ${choice}`,
     );
-    if (journal.state.isEnding) {
-      // The earlier import had begun to restore the real expiration times, so no more commands may
-      // be replayed, although Redis may have received further writes.
-      await finishReplay(journal, plan, report);
-      const state =
-        "the import was interrupted while it was finishing, and cannot resume replication";
-      const choice =
-        "To see the differences, use --compare instead of --follow or --finish. Alternatively, " +
-        RESTART_ADVICE;
-      throw new DbError(
-        "REFUSED",
-        `not compared: ${state}. ${remainingDataText(journal.state)} ${choice}`,
-      );
-    }
-    const fenced = { ...plan, target: journal.target };
-    const replicator = await lockTarget(plan, journal, hasPosition)
-      .then(() => createReplicator(fenced, journal, report, source))
-      .catch((error: unknown) => {
-        if (hasPosition) throw error;
-        return journal.abandon(error);
-      });
-    if (!(await runUntilCutover(fenced, journal, replicator, report, cutover))) return false;
-    await (replicator.hasDeferredExpiries ? finishReplay(journal, plan, report) : journal.remove());
-    plan.omissions.hasOthers = report.hasLeftBehind;
-    report.line.end();
-    await copyIndexes(plan);
-    return true;
-  } finally {
-    report.line.end();
-    journal.close();
   }
+  const fenced = { ...plan, target: journal.target };
+  const replicator = await lockTarget(plan, journal, hasPosition)
+    .then(() => createReplicator(fenced, journal, report, source))
+    .catch((error: unknown) => {
+      if (hasPosition) throw error;
+      return journal.abandon(error);
+    });
+  if (!(await runUntilCutover(fenced, journal, replicator, report, cutover))) return false;
+  await (replicator.hasDeferredExpiries ? finishReplay(journal, plan, report) : journal.remove());
+  plan.omissions.hasOthers = report.hasLeftBehind;
+  report.line.end();
+  await copyIndexes(plan);
+  return true;
 }
 
 /** Ends an unfinished import without connecting to its source. @returns The message to print. */
 export async function detach(plan: TargetPlan): Promise<string> {
   const target = await surveyTarget(plan.target);
-  const report = new ImportReport(plan.signal);
-  const journal = new ImportJournal(plan, report);
-  try {
-    const hasPosition = (await journal.peek()) !== null;
-    if (!(await journal.takeOver())) await journal.claim();
-    await finishReplay(journal, plan, report);
-    if (hasPosition) return remainingDataText(journal.state);
-    const to = `${target.title} at ${nameOf(plan.target)}`;
-    return (
-      `${to} has no unfinished import. Any expiration times that an earlier import had ` +
-      "postponed have been restored."
-    );
-  } finally {
-    report.line.end();
-    journal.close();
-  }
+  using report = new ImportReport(plan.signal);
+  using journal = new ImportJournal(plan, report);
+  const hasPosition = (await journal.peek()) !== null;
+  if (!(await journal.takeOver())) await journal.claim();
+  await finishReplay(journal, plan, report);
+  if (hasPosition) return remainingDataText(journal.state);
+  const to = `${target.title} at ${nameOf(plan.target)}`;
+  return (
+    `${to} has no unfinished import. Any expiration times that an earlier import had ` +
+    "postponed have been restored."
+  );
 }
 
 function remainingDataText({ stage, isInDoubt }: ReplayState): string {

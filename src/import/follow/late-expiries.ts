@@ -17,23 +17,18 @@ import { scan } from "../walk.ts";
 export async function resyncExpiries(plan: ImportPlan, report: ImportReport): Promise<void> {
   for (const database of (await surveySource(plan.source)).keys.keys()) {
     if (!isDatabaseSelected(plan, database) || database >= DATABASE_COUNT) continue;
-    const source = new ServerLink("Redis", plan.source, database);
-    const target = new ServerLink("Kvorum", plan.target, database);
-    try {
-      for await (const keys of scan(source, report)) {
-        await withRetries(report, async () => {
-          const times = await Promise.all(keys.map((key) => expiryOf(source, key)));
-          const writes = new CommandBuffer();
-          for (const [at, time] of times.entries()) {
-            if (time !== null && time > 0)
-              writes.add("PEXPIREAT", keys[at]!, String(deferExpiry(time)), "XX");
-          }
-          await target.sendAll(writes);
-        });
-      }
-    } finally {
-      source.close();
-      target.close();
+    using source = new ServerLink("Redis", plan.source, database);
+    using target = new ServerLink("Kvorum", plan.target, database);
+    for await (const keys of scan(source, report)) {
+      await withRetries(report, async () => {
+        const times = await Promise.all(keys.map((key) => expiryOf(source, key)));
+        const writes = new CommandBuffer();
+        for (const [at, time] of times.entries()) {
+          if (time !== null && time > 0)
+            writes.add("PEXPIREAT", keys[at]!, String(deferExpiry(time)), "XX");
+        }
+        await target.sendAll(writes);
+      });
     }
   }
 }

@@ -15,7 +15,7 @@ import {
 } from "../context.ts";
 import { copyKey } from "../copy-key.ts";
 import { countText, keysText } from "../import-progress.ts";
-import { transfer } from "../import.ts";
+import { requireSameRun, transfer } from "../import.ts";
 import { librariesIfListed, loadLibrary } from "../libraries.ts";
 import { bytesOf, ServerLink, ServerRejection } from "../server-link.ts";
 import type { ImportReport } from "../import-report.ts";
@@ -296,13 +296,7 @@ export class NotificationReplicator implements SourceReplicator {
     this.#hasFullCopy = false;
     report.status = () => ({ details: [], fraction: null });
     const source = await withRetries(report, () => surveySource(plan.source));
-    if (source.runId !== this.#source.runId) {
-      throw new DbError(
-        "REFUSED",
-        "Redis restarted and may have lost data, so the import stopped instead of deleting " +
-          "keys from Kvorum",
-      );
-    }
+    requireSameRun(source.runId, this.#source);
     report.clear();
     const target = await withRetries(report, () => surveyTarget(plan.target));
     report.isComplete = await transfer(plan, source, target, false);

@@ -73,7 +73,7 @@ export class CommandReplayer {
       standalone !== null &&
       !journal.lanes.all.some((lane) => journal.offsetOf(lane) >= standalone.end.offset)
     ) {
-      const link = new ServerLink(
+      using link = new ServerLink(
         "Kvorum",
         journal.target,
         this.#targetDatabaseOf(standalone.end.database),
@@ -84,8 +84,6 @@ export class CommandReplayer {
       } catch (error) {
         if (!isRejection(error)) throw error;
         await this.#onFailure({ command: standalone.name, error, isBeforePosition: false });
-      } finally {
-        link.close();
       }
       await journal.store(standalone.end);
     }

@@ -34,19 +34,15 @@ export async function finishReplay(
   });
   for (let database = 0; database < DATABASE_COUNT; database++) {
     if (!isDatabaseSelected(plan, database)) continue;
-    const link = new ServerLink("Kvorum", journal.target, database);
-    try {
-      for await (const keys of scan(link, report)) {
-        await withRetries(report, () => restoreKeyExpiries(link, keys));
-        count += keys.length;
-        report.line.clearWait();
-      }
-      if (!journal.state.hasTimedFields) continue;
-      for (const type of ["hash", "set", "zset"] as const)
-        await restoreExpiriesOfType(link, type, report);
-    } finally {
-      link.close();
+    using link = new ServerLink("Kvorum", journal.target, database);
+    for await (const keys of scan(link, report)) {
+      await withRetries(report, () => restoreKeyExpiries(link, keys));
+      count += keys.length;
+      report.line.clearWait();
     }
+    if (!journal.state.hasTimedFields) continue;
+    for (const type of ["hash", "set", "zset"] as const)
+      await restoreExpiriesOfType(link, type, report);
   }
   await journal.remove();
 }

@@ -201,7 +201,7 @@ export class ImportJournal {
       await this.#lease.ensureValid();
       commands.add(this.#plan.database === null ? "FLUSHALL" : "FLUSHDB");
     }
-    requireSuccess(this.link(0), (await this.#compareAndCommit(0, commands, next)) ?? []);
+    this.link(0).requireSuccess((await this.#compareAndCommit(0, commands, next)) ?? []);
     this.point = point;
     this.lanes = lanes;
     this.#laneOffsets = keys.map(() => point.offset);
@@ -316,7 +316,7 @@ export class ImportJournal {
     throw error;
   }
 
-  close(): void {
+  [Symbol.dispose](): void {
     for (const link of Object.values(this.#links)) link.close();
   }
 
@@ -411,11 +411,11 @@ export class ImportJournal {
     const replies = await withRetries(this.#retry, async () => {
       const send = await link.pipeline();
       for (;;) {
-        const found = textsOf(lastOf(link, await send(peek)));
+        const found = textsOf(link.requireSuccess(await send(peek)).at(-1)!);
         if (isSent && matches(found, next)) return null;
         if (!matches(found, this.#texts)) throw takenOver();
         isSent = true;
-        const reply = lastOf(link, await send(commands));
+        const reply = link.requireSuccess(await send(commands)).at(-1)!;
         if (reply.kind !== "nil") return itemsOf(reply).slice(0, count);
       }
     });
@@ -434,17 +434,6 @@ function textsOf(reply: ReplyValue): (string | null)[] {
 function positionOf(text: string | null): LanePosition | null {
   if (text?.startsWith(`{"format":${FORMAT},`) !== true) return null;
   return JSON.parse(text.slice(0, text.lastIndexOf("}") + 1)) as LanePosition;
-}
-
-/** @throws `ServerRejection` for the first error reply, because later ones follow from it. */
-function requireSuccess(link: ServerLink, replies: readonly ReplyValue[]): void {
-  for (const reply of replies)
-    if (reply.kind === "error") throw new ServerRejection(link.name, reply.text);
-}
-
-function lastOf(link: ServerLink, replies: readonly ReplyValue[]): ReplyValue {
-  requireSuccess(link, replies);
-  return replies.at(-1)!;
 }
 
 function takenOver(): DbError {

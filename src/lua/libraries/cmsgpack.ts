@@ -70,34 +70,20 @@ class MessagePacker {
 
   #table(sink: ByteSink, table: Pointer, depth: number): void {
     const lua = this.#lua;
-    let count = 0;
-    let highest = 0;
-    let isArray = true;
-    const note = (key: number): void => {
-      count++;
-      highest = Math.max(highest, key);
-      if (!Number.isInteger(key) || key < 1) isArray = false;
-    };
     lua.budget.spend((lua.capacity(table) >> 2) + 1);
-    lua.eachItem(table, note);
-    lua.eachField(table, (key) => {
-      const isNumber = lua.type(key) === LuaType.number;
-      note(isNumber ? lua.number(key) : 0);
-    });
-    if (isArray && highest === count) {
+    const { count, highest } = lua.shapeOf(table);
+    if (highest === count) {
       putCount(sink, 0x90, 0xdc, count);
       for (let index = 1; index <= count; index++) this.add(sink, lua.item(table, index), depth);
       return;
     }
     putCount(sink, 0x80, 0xde, count);
-    lua.eachItem(table, (key, value) => {
-      addNumber(sink, key);
-      this.add(sink, value, depth);
-    });
-    lua.eachField(table, (key, value) => {
-      this.add(sink, key, depth);
-      this.add(sink, value, depth);
-    });
+    for (let slot = lua.nextSlot(table, 0); slot >= 0; slot = lua.nextSlot(table, slot + 1)) {
+      const key = lua.keyAt(table, slot);
+      if (key === 0) addNumber(sink, slot + 1);
+      else this.add(sink, key, depth);
+      this.add(sink, lua.valueAt(table, slot), depth);
+    }
   }
 }
 

@@ -221,7 +221,9 @@ export class JsonDecoder {
       this.#at = end;
       return;
     }
-    const text = Buffer.from(bytes.buffer, at, end - at).toString("latin1");
+    this.#lua.textAt = at;
+    this.#lua.textLength = end - at;
+    const text = this.#lua.text();
     for (const [word, value] of LITERALS) {
       if (!text.startsWith(word)) continue;
       this.#at += word.length;
@@ -305,6 +307,7 @@ export class JsonDecoder {
 }
 
 function numberOf(text: string): number {
+  if (!Number.isNaN(Number(text)) && !/x/i.test(text)) return Number(text);
   const digits = text.replace(/^[+-]/, "");
   const sign = text.startsWith("-") ? -1 : 1;
   if (/^i/i.test(digits)) return sign * Infinity;

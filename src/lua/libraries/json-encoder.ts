@@ -84,21 +84,9 @@ export class JsonEncoder {
    */
   #lengthOf(state: Pointer, table: Pointer): number {
     const lua = this.#lua;
-    let count = 0;
-    let highest = 0;
-    let isArray = true;
-    const note = (key: number): void => {
-      count++;
-      highest = Math.max(highest, key);
-      if (!Number.isInteger(key) || key < 1) isArray = false;
-    };
     lua.budget.spend((lua.capacity(table) >> 2) + 1);
-    lua.eachItem(table, note);
-    lua.eachField(table, (key) => {
-      if (lua.type(key) === LuaType.number) note(lua.number(key));
-      else isArray = false;
-    });
-    if (!isArray || highest === 0) return 0;
+    const { count, highest } = lua.shapeOf(table);
+    if (highest <= 0) return 0;
     const { sparseRatio, sparseSafe, convertsSparse } = this.#settings;
     if (sparseRatio > 0 && highest > count * sparseRatio && highest > sparseSafe) {
       if (convertsSparse) return 0;

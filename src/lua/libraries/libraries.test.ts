@@ -58,6 +58,21 @@ test.each([
   [`cjson.encode({[3] = 1}), cjson.encode({1, a = 2})`, `[null,null,1] {"1":1,"a":2}`],
   [`cjson.encode({{}, {{}}, {a = {1, {b = 2}}}, "x"})`, `[{},[{}],{"a":[1,{"b":2}]},"x"]`],
   [`struct.unpack("i1fc0b", "\\255\\0\\128\\22\\128\\128\\127\\3")`, "-1  -128 7"],
+  [
+    `struct.unpack(">i8I8", struct.pack(">i8I8", -2^53 - 2, -1))`,
+    "-9.007199254741e+15 1.844674407371e+19 17",
+  ],
+  [`struct.unpack("<i5i3I10", struct.pack("<i5i3I10", -2^33, -2.9, 258))`, "-8589934592 -2 258 19"],
+  [`struct.pack("<i9", -1):byte(8, 9)`, "255 0"],
+  [
+    `cjson.encode({12.5, -0.0001, 0.00001, 0.1 + 0.2, 1e14, 1e21})`,
+    "[12.5,-0.0001,1e-05,0.3,1e+14,1e+21]",
+  ],
+  [
+    `cjson.encode_number_precision(3), cjson.encode({12.5, 1234, 0.125})`,
+    "3 [12.5,1.23e+03,0.125]",
+  ],
+  [`("ab"):gsub(".", function(it) return (it:gsub(".", "%0%0")) end)`, "aabb 2"],
   [`table.concat({[0] = "a", "b", 2.5, -0}, "-", 0, 3)`, "a-b-2.5-0"],
 ])("%s is %s", (expression, expected) => {
   expect(results(expression)).toBe(expected);

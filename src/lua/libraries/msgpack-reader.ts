@@ -102,9 +102,8 @@ export class MsgpackReader {
     const { module } = this.#lua;
     module._lua_createtable(state, 0, 0);
     for (let index = 1; index <= count; index++) {
-      module._lua_pushnumber(state, index);
       this.#value(state, depth + 1);
-      module._lua_settable(state, -3);
+      module._lua_rawseti(state, -2, index);
     }
   }
 

@@ -145,9 +145,8 @@ function pack(lua: Lua, state: Pointer): number {
     } else {
       const value = numberArgument(lua, state, argument);
       const at = sink.reserve(size);
-      const view = new DataView(sink.bytes.buffer, sink.bytes.byteOffset);
-      if (option === "f") view.setFloat32(at, value, isLittle);
-      else if (option === "d") view.setFloat64(at, value, isLittle);
+      if (option === "f") sink.view.setFloat32(at, value, isLittle);
+      else if (option === "d") sink.view.setFloat64(at, value, isLittle);
       else putInteger(sink.bytes, at, size, value, isLittle);
       argument++;
     }
@@ -163,11 +162,9 @@ function putInteger(
   value: number,
   isLittle: boolean,
 ): void {
-  let rest = BigInt.asUintN(64, Number.isFinite(value) ? BigInt(Math.trunc(value)) : 1n << 63n);
-  for (let index = 0; index < size; index++) {
-    bytes[from + (isLittle ? index : size - 1 - index)] = Number(rest & 0xffn);
-    rest >>= 8n;
-  }
+  let rest = Number.isFinite(value) ? Math.trunc(value) : 2 ** 63;
+  for (let index = 0; index < size; index++, rest = Math.floor(rest / 256))
+    bytes[from + (isLittle ? index : size - 1 - index)] = index < 8 ? rest & 0xff : 0;
 }
 
 function unpack(lua: Lua, state: Pointer): number {
@@ -231,10 +228,13 @@ function readInteger(
   isLittle: boolean,
   isSigned: boolean,
 ): number {
-  let value = 0n;
-  for (let index = size - 1; index >= 0; index--) {
-    value = (value << 8n) | BigInt(bytes[from + (isLittle ? index : size - 1 - index)]!);
+  // Only 64 bits count. Both halves are exact, so the result is rounded only once.
+  let [high, low] = [0, 0];
+  for (let top = Math.min(size, 8) - 1, index = top; index >= 0; index--) {
+    let byte = bytes[from + (isLittle ? index : size - 1 - index)]!;
+    if (isSigned && index === top && byte > 127) byte -= 256;
+    if (index >= 4) high = high * 256 + byte;
+    else low = low * 256 + byte;
   }
-  const bits = Math.min(size * 8, 64);
-  return Number(isSigned ? BigInt.asIntN(bits, value) : BigInt.asUintN(64, value));
+  return high * 2 ** 32 + low;
 }

@@ -4,6 +4,7 @@ import { Buffer } from "node:buffer";
 import { writeSync } from "node:fs";
 import * as net from "node:net";
 import type { SecureContextOptions } from "node:tls";
+import { bufferPool } from "../../base/buffer-pool.ts";
 import { viewOf } from "../../base/bytes.ts";
 import type { Connection, ConnectionHandler } from "../network.ts";
 import { isTlsSocket, nodeTls } from "./node-tls.ts";
@@ -19,6 +20,8 @@ export type ReadMode = "shared" | "events";
 
 const READ_BUFFER_BYTES = 256 * 1024;
 const WRITE_HIGH_WATER_BYTES = 64 * 1024;
+/** The most that `writeNow` accepts without a descriptor. The kernel would buffer about as much. */
+const POOLED_WRITE_BYTES_MAX = 2 * 1024 * 1024;
 const KEEPALIVE_MS = 60_000;
 /**
  * How long input is read and discarded after `end`, so that a TCP reset does not destroy the last
@@ -183,7 +186,7 @@ export class NodeConnection implements Connection {
 
   write(bytes: Uint8Array): boolean {
     const socket = this.#socket;
-    const taken = this.writeNow(bytes, bytes.length);
+    const taken = this.#descriptor < 0 ? 0 : this.writeNow(bytes, bytes.length);
     if (taken === bytes.length || this.#ending || socket.destroyed) return true;
     socket.write(taken === 0 ? bytes : bytes.subarray(taken));
     // Node's return value is not used, because it counts bytes that the kernel accepted during the
@@ -199,7 +202,8 @@ export class NodeConnection implements Connection {
   writeNow(bytes: Uint8Array, length: number): number {
     const socket = this.#socket;
     const isFree = socket.writableLength === 0 && !socket.destroyed && !this.#ending;
-    if (!isFree || this.#descriptor < 0 || length === 0) return 0;
+    if (!isFree || length === 0) return 0;
+    if (this.#descriptor < 0) return this.#writePooled(bytes, length);
     try {
       return writeSync(this.#descriptor, bytes, 0, length, null);
     } catch {
@@ -209,12 +213,20 @@ export class NodeConnection implements Connection {
     }
   }
 
+  /** Writes a pooled copy, because the caller would copy into fresh memory, which is slow. */
+  #writePooled(bytes: Uint8Array, length: number): number {
+    if (length < WRITE_HIGH_WATER_BYTES || length > POOLED_WRITE_BYTES_MAX) return 0;
+    const copy = bufferPool.copyOf(bytes.subarray(0, length));
+    this.#socket.write(copy, () => bufferPool.release(copy));
+    return length;
+  }
+
   pause(): void {
     this.#socket.pause();
   }
 
   resume(): void {
-    if (!this.#socket.destroyed) this.#socket.resume();
+    if (this.#socket.readableFlowing !== true && !this.#socket.destroyed) this.#socket.resume();
   }
 
   end(): void {

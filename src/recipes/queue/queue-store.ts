@@ -74,14 +74,8 @@ export class QueueStore {
   /** Yields the pending entries after an ID, in batches. */
   async *pendingAfter(id: string): AsyncGenerator<readonly PendingRow[], void> {
     for (let from = id; ;) {
-      const command = [
-        "XPENDING",
-        this.keys.jobs,
-        WORKER_GROUP,
-        `(${from}`,
-        "+",
-        limits.queueBatchMax,
-      ];
+      const range = [`(${from}`, "+", limits.queueBatchMax];
+      const command = ["XPENDING", this.keys.jobs, WORKER_GROUP, ...range];
       const page = ((await this.read([command]))[0] ?? []) as PendingRow[];
       yield page;
       if (page.length < limits.queueBatchMax) return;

@@ -1,5 +1,6 @@
 // The interpreter of encoded operations. It runs the writes of Raft log entries and the reads
 // between them. For scripts, a leader has a second instance, whose changes are rolled back.
+import { SHORT_REPLY_BYTES_MAX } from "../../commands/internal/pipeline-reply.ts";
 import { WIDE_ZERO } from "../../base/zero.ts";
 import { DbError } from "../../base/errors.ts";
 import { strict } from "../../base/invariant.ts";
@@ -31,7 +32,7 @@ import { Args } from "../../resp/args.ts";
 import type { NullReplyWriter, ReplyWriter } from "../../resp/reply-writer.ts";
 import { REPLY_MARGIN_BYTES, RespWriter } from "../../resp/writer.ts";
 import { ApplyContext } from "./apply-context.ts";
-import { OVERTAKEN_ERROR, type SessionTable } from "./session-table.ts";
+import { OVERTAKEN_ERROR, type SessionTable, sharedCopyOf } from "./session-table.ts";
 import { entrySupports, SEMANTICS_OF } from "../../base/features.ts";
 import type { ShardKeyspace } from "../../storage/shard-keyspace.ts";
 import type { EntryHeader } from "./entry-header.ts";
@@ -270,7 +271,10 @@ export class OperationRunner implements NonKeyspaceState {
       }
     }
     const { overflowed } = capture;
-    const bytes = overflowed ? capture.passOverflowTo(reply) : capture.take();
+    let bytes: Uint8Array | null;
+    if (overflowed) bytes = capture.passOverflowTo(reply);
+    else if (capture.length > SHORT_REPLY_BYTES_MAX) bytes = capture.take();
+    else bytes = sharedCopyOf(capture.bytes, capture.length);
     this.sessions.store(session, sequence, bytes, firstSlotOf(command, args));
     if (!overflowed) reply.raw(bytes!);
   }

@@ -1,5 +1,6 @@
 // Applies retried writes exactly once, like the client sessions of the Raft dissertation. The table
 // stores each reply under its session ID and sequence number. See docs/internals/retried-writes.md.
+import { equalBytes } from "../../base/bytes.ts";
 import { entrySupports, FIRST_SEMANTICS } from "../../base/features.ts";
 import { strict } from "../../base/invariant.ts";
 import { failpoints } from "../../base/failpoints.ts";
@@ -51,8 +52,20 @@ const NO_SLOTS = new Float64Array(0);
 const NEW: SessionLookup = { kind: "new" };
 const FORGOTTEN: SessionLookup = { kind: "forgotten" };
 
+let latestCopy: Uint8Array = EMPTY_REPLY;
+
+/** Copies the start of `bytes`. Most writes reply alike, so equal copies in a row are shared. */
+export function sharedCopyOf(bytes: Uint8Array, length: number): Uint8Array {
+  if (length === latestCopy.length && equalBytes(bytes, 0, latestCopy, 0, length))
+    return latestCopy;
+  latestCopy = new Uint8Array(length);
+  for (let at = 0; at < length; at++) latestCopy[at] = bytes[at]!;
+  return latestCopy;
+}
+
 /** A short reply is usually a part of Node's buffer pool, and would keep all of that alive. */
 function outsideOfPool(reply: Uint8Array): Uint8Array {
+  if (reply.length <= SHORT_REPLY_BYTES_MAX) return sharedCopyOf(reply, reply.length);
   return reply.length < reply.buffer.byteLength || reply.length < Buffer.poolSize
     ? new Uint8Array(reply)
     : reply;
@@ -165,6 +178,10 @@ export class SessionTable {
   #acknowledge(record: SessionRecord, acknowledged: number): void {
     if (acknowledged <= record.acknowledged) return;
     record.acknowledged = acknowledged;
+    if (record.sequenceMax < acknowledged) {
+      for (const kept of record.replies.values()) this.#count(kept, -1);
+      return record.replies.clear();
+    }
     for (const [sequence, kept] of record.replies) {
       if (sequence >= acknowledged) continue;
       record.replies.delete(sequence);

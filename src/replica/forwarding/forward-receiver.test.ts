@@ -127,6 +127,18 @@ describe("a response", () => {
     expect(nodes.sent.slice(5)).toEqual(["7:6 done"]);
   });
 
+  test("keeps its bytes while later replies are written", () => {
+    const nodes = new ReceiverFixture((target, request) => {
+      target.openReply(request).integer(request);
+      target.closeReply(request, true);
+      return true;
+    });
+    for (const request of [1, 2]) nodes.forward(7, request, { isWrite: false });
+    nodes.capacity = 2;
+    nodes.receiver.sendQueued(7);
+    expect(nodes.sent).toEqual(["7:1 done :1\r\n", "7:2 done :2\r\n"]);
+  });
+
   test("is also queued if it is notLeader", () => {
     const nodes = new ReceiverFixture();
     nodes.forward(7, 1, {}, false);

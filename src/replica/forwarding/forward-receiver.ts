@@ -1,8 +1,8 @@
 // The leader's side of forwarding. It runs the operations that other nodes forward for their
 // clients, and sends the responses back.
-import { viewOf } from "../../base/bytes.ts";
 import { failpoints } from "../../base/failpoints.ts";
 import { limits } from "../../base/limits/limits.ts";
+import { receivedBytes, SCRATCH_BYTES_MAX, ScratchBytes } from "../../base/scratch-bytes.ts";
 import type { DataCommand } from "../../commands/command.ts";
 import { CommandId } from "../../commands/ids.ts";
 import { appliedCommands } from "../../commands/internal/applied-commands.ts";
@@ -39,6 +39,8 @@ const TOO_MANY_QUEUED_RESPONSE: ForwardResponse = {
 
 /** The limit on queued replies applies to reads with longer ones. */
 const SMALL_REPLY_BYTES = 16 * 1024;
+
+const shortReply = new ScratchBytes();
 
 /** The interval between keepalives. A session is reported after one to two intervals of waiting. */
 const KEEPALIVE_MS = 1_000;
@@ -96,7 +98,12 @@ class PeerSession implements ReplyTarget {
   closeReply(request: number, isRead = false): void {
     const { writer } = this.#owner;
     if (writer.overflowed) writer.rejectOverflow(0, isRead);
-    this.rawReply(request, writer.take(), isRead);
+    const { bytes, view, length } = writer;
+    if (length > Math.min(SCRATCH_BYTES_MAX, limits.replyChunkBytes))
+      return this.rawReply(request, writer.take(), isRead);
+    const reply = shortReply.copy(bytes, view, 0, length);
+    writer.drop(length);
+    this.#owner.respond(this, request, { kind: "done", reply });
   }
 
   failReply(request: number, { outcome, lacksLeader, error }: Failure): void {
@@ -166,6 +173,8 @@ export class ForwardReceiver {
   readonly #startLongRead: StartLongRead;
   /** By sender, then by session ID. A combined string key would cost time for every operation. */
   readonly #sessions = new Map<number, Map<number, PeerSession>>();
+  /** The session in `#sessions` that was used last. A pipeline has many operations in a row. */
+  #latest: PeerSession | null = null;
   /** The long reads in progress, by sender and request ID. */
   readonly #longReads = new Map<string, PeerSession>();
   /**
@@ -248,7 +257,7 @@ export class ForwardReceiver {
     const epoch = epochOf(replica, session, operation);
     // A long read could overtake earlier operations of its session, so there must be none.
     const isOnlyRead = !isWrite && session.open === 1 && epoch === replica.epoch;
-    const view = viewOf(bytes);
+    const view = receivedBytes.viewOf(bytes);
     const id = operationCommandId(view, 0);
     const command = appliedCommands.byId(id);
     // An entry with an unknown operation would stop every replica.
@@ -272,7 +281,7 @@ export class ForwardReceiver {
     if (!replica.serving) return false;
     const { ownership } = replica.keyspace;
     if (ownership.isAllWritable || epoch !== ownership.epoch) return false;
-    const view = viewOf(bytes);
+    const view = receivedBytes.viewOf(bytes);
     const command = appliedCommands.byId(operationCommandId(view, 0));
     if (command === undefined) return false;
     decodeOperation(bytes, view, 0, this.#args);
@@ -327,8 +336,9 @@ export class ForwardReceiver {
   #end(session: PeerSession, request: number): void {
     const { from, sessionId } = session;
     if (this.#longReads.size > 0) this.#longReads.delete(keyOf(from, request));
-    session.open--;
-    if (session.open === 0) this.#sessions.get(from)?.delete(sessionId);
+    if (--session.open > 0) return;
+    this.#latest = null;
+    this.#sessions.get(from)?.delete(sessionId);
   }
 
   /**
@@ -377,25 +387,18 @@ export class ForwardReceiver {
   }
 
   #waitingOf(to: number): ResponseQueue {
-    let waiting = this.#waiting.get(to);
-    if (waiting === undefined) {
-      waiting = new ResponseQueue(to, this.#nodes);
-      this.#waiting.set(to, waiting);
-    }
-    return waiting;
+    return this.#waiting.getOrInsertComputed(to, () => new ResponseQueue(to, this.#nodes));
   }
 
-  #session(from: number, operation: ReceivedOperation): PeerSession {
-    let sessions = this.#sessions.get(from);
-    if (sessions === undefined) {
-      sessions = new Map();
-      this.#sessions.set(from, sessions);
-    }
-    const known = sessions.get(operation.session);
-    if (known !== undefined && known.protocol === operation.protocol) return known;
-    const created = new PeerSession(this, from, operation.session, operation.protocol);
-    sessions.set(operation.session, created);
-    return created;
+  #session(from: number, { session: id, protocol }: ReceivedOperation): PeerSession {
+    let session = this.#latest ?? undefined;
+    if (session?.sessionId === id && session.from === from && session.protocol === protocol)
+      return session;
+    const sessions = this.#sessions.getOrInsertComputed(from, () => new Map());
+    session = sessions.get(id);
+    if (session?.protocol !== protocol)
+      sessions.set(id, (session = new PeerSession(this, from, id, protocol)));
+    return (this.#latest = session);
   }
 }
 

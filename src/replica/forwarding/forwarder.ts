@@ -1,6 +1,7 @@
 // The sending side of forwarding. It sends operations to the shard's leader on another node, keeps
 // them until they are answered, and resends them after a failover or a lost connection.
 import { failpoints } from "../../base/failpoints.ts";
+import { SCRATCH_BYTES_MAX } from "../../base/scratch-bytes.ts";
 import type { Clock } from "../../platform/clock.ts";
 import { encodeWithOrigin, hasOrigin } from "../../commands/internal/operation.ts";
 import { type Batch, LOGGED } from "../operations/batch.ts";
@@ -121,7 +122,7 @@ export class Forwarder {
   /** Handles a response. Returns false if the request is not outstanding in this forwarder. */
   onResponse(from: number, request: number, response: ForwardResponse): boolean {
     const operation = this.outstanding.find(request);
-    if (operation === undefined) return false;
+    if (operation === null) return false;
     if (response.kind === "moved") {
       failpoints.reached?.("forward.reply.moved");
       this.outstanding.discardHeldAfter(operation);
@@ -160,8 +161,14 @@ export class Forwarder {
       this.#receivePart(from, operation, { at: 0, length: data.length, data });
       return true;
     }
-    this.outstanding.removeAnswered(operation, response.reply.length);
-    operation.target.rawReply(operation.sequence, response.reply, operation.isRead);
+    const { reply } = response;
+    const { target, sequence, isRead } = operation;
+    this.outstanding.removeAnswered(operation, reply.length);
+    // A target that writes RESP takes a short reply like a local one, which saves a copy.
+    if (target.openReplies !== undefined && reply.length <= SCRATCH_BYTES_MAX) {
+      target.openReply(sequence).raw(reply);
+      target.closeReply(sequence, isRead);
+    } else target.rawReply(sequence, Buffer.from(reply), isRead);
     this.#deliverHeld(operation.after);
     // If it has been promoted, it would keep all later operations of its session alive.
     operation.after = null;

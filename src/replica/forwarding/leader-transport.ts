@@ -4,24 +4,20 @@ import type { ForwardedOperation, ReplyPart } from "./outstanding.ts";
 
 /** Assigns the request IDs of forwarded operations. All shards of a node share one instance. */
 export class RequestIds {
-  /**
-   * The first ID. It differs between starts of the node, because a response to an earlier start may
-   * still arrive.
-   */
-  readonly first: number;
+  readonly #first: number;
   #count = 0;
 
+  /** @param first Differs between starts, because a response to an earlier one may still arrive. */
   constructor(first: number) {
-    this.first = first;
+    this.#first = first;
   }
 
-  /** Returns the next ID minus `first`, because small integers are cheaper map keys. */
   next(): number {
-    return this.#count++;
+    return this.#first + this.#count++;
   }
 }
 
-/** The response to one attempt of a forwarded operation. */
+/** The response to one attempt of an operation. Its bytes are valid only during the call. */
 export type ForwardResponse =
   | { readonly kind: "done"; readonly reply: Uint8Array }
   /** One part of a long reply. More parts follow until the reply is complete. */

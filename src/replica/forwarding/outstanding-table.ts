@@ -10,8 +10,8 @@ import {
   WriterSessions,
 } from "./outstanding.ts";
 
-const RESPONSES_PER_COPY_MIN = 1024;
-
+/** The overhead of a reply in a shard's session table. */
+const REPLY_EXTRA_BYTES = 14;
 /** The weight of the latest reply in the moving average of reply sizes. */
 const REPLY_WEIGHT = 1 / 32;
 /**
@@ -21,10 +21,16 @@ const REPLY_WEIGHT = 1 / 32;
 const REPLY_BYTES_INITIAL = 256 * 1024;
 
 export class OutstandingTable {
-  /** In arrival order. The key is the request ID minus the first ID. */
-  #outstanding = new Map<number, OutstandingOperation>();
-  /** The responses since `#outstanding` was last copied. */
-  #responses = 0;
+  /** The number of unanswered operations. */
+  count = 0;
+  /** The ends of the list of all operations, in arrival order. */
+  #oldest: OutstandingOperation | null = null;
+  #newest: OutstandingOperation | null = null;
+  /**
+   * A hash table by request ID, whose length is a power of two. A `Map` would reallocate whenever
+   * a pipeline fills or empties it, and its discarded tables would keep the operations alive.
+   */
+  #buckets: (OutstandingOperation | null)[] = [null, null];
   readonly queues: Map<number, OutstandingQueue> = new Map();
   readonly writers: WriterSessions = new WriterSessions();
   /** The bytes of unanswered operations. */
@@ -41,11 +47,6 @@ export class OutstandingTable {
     this.#requestIds = requestIds;
   }
 
-  /** The number of unanswered operations. */
-  get count(): number {
-    return this.#outstanding.size;
-  }
-
   /** The number of sessions with unanswered operations. */
   get sessions(): number {
     return this.queues.size;
@@ -58,8 +59,7 @@ export class OutstandingTable {
 
   /** The bytes of unanswered operations, plus the estimated size of their replies. */
   get bytesInFlight(): number {
-    const { size } = this.#outstanding;
-    return this.pendingBytes + this.#gatheredBytes + size * this.#replyBytes;
+    return this.pendingBytes + this.#gatheredBytes + this.count * this.#replyBytes;
   }
 
   /** Returns the estimated size of the replies to `count` more operations. */
@@ -67,9 +67,13 @@ export class OutstandingTable {
     return count * this.#replyBytes;
   }
 
-  /** Returns all operations, in arrival order. */
-  values(): Iterable<OutstandingOperation> {
-    return this.#outstanding.values();
+  /** Yields all operations, in arrival order. The caller may remove the current one. */
+  *values(): Generator<OutstandingOperation> {
+    let kept: OutstandingOperation | null = null;
+    for (let next = this.#oldest; next !== null; next = kept === null ? this.#oldest : kept.newer) {
+      yield next;
+      if (next.older !== null || next === this.#oldest) kept = next;
+    }
   }
 
   /** Adds an operation. The caller sets its bytes, and then adds it to its queue. */
@@ -81,24 +85,38 @@ export class OutstandingTable {
     queue: OutstandingQueue,
     nowMs: number,
   ): OutstandingOperation {
-    const key = this.#requestIds.next();
-    const request = this.#requestIds.first + key;
+    const request = this.#requestIds.next();
     const added = new OutstandingOperation(request, target, sequence, isWrite, epoch, queue, nowMs);
-    this.#outstanding.set(key, added);
+    if (2 * ++this.count > this.#buckets.length) this.#rehash(2 * this.#buckets.length);
+    added.older = this.#newest;
+    if (this.#newest === null) this.#oldest = added;
+    else this.#newest.newer = added;
+    this.#newest = added;
+    this.#index(added);
     return added;
   }
 
   /** Returns the operation that a response is for. */
-  find(request: number): OutstandingOperation | undefined {
-    const operation = this.#outstanding.get(request - this.#requestIds.first);
-    if (operation === undefined) return undefined;
-    // The discarded tables of a long-lived map keep their values until a full garbage collection.
-    // Without the copy, V8 promotes every operation, which costs a quarter of the time of a GET.
-    if (++this.#responses > this.#outstanding.size + RESPONSES_PER_COPY_MIN) {
-      this.#outstanding = new Map(this.#outstanding);
-      this.#responses = 0;
-    }
+  find(request: number): OutstandingOperation | null {
+    let operation = this.#buckets[this.#bucketOf(request)] ?? null;
+    while (operation !== null && operation.request !== request) operation = operation.nextInBucket;
     return operation;
+  }
+
+  /** Consecutive IDs get nearby buckets. The higher bits spread IDs that have a regular stride. */
+  #bucketOf(request: number): number {
+    return ((request | 0) + (request >> 6)) & (this.#buckets.length - 1);
+  }
+
+  #index(operation: OutstandingOperation): void {
+    const bucket = this.#bucketOf(operation.request);
+    operation.nextInBucket = this.#buckets[bucket] ?? null;
+    this.#buckets[bucket] = operation;
+  }
+
+  #rehash(length: number): void {
+    this.#buckets = new Array<null>(length).fill(null);
+    for (const operation of this.values()) this.#index(operation);
   }
 
   setBytes(operation: OutstandingOperation, bytes: Uint8Array): void {
@@ -117,7 +135,7 @@ export class OutstandingTable {
   /** Removes an operation that has been answered with a reply of this size. */
   removeAnswered(operation: OutstandingOperation, replyBytes: number): void {
     failpoints.reached?.("forward.reply.accepted");
-    if (operation.isWrite) operation.queue.noteReply(replyBytes);
+    if (operation.isWrite) operation.queue.storedBytes += replyBytes + REPLY_EXTRA_BYTES;
     this.remove(operation);
     this.#replyBytes += (replyBytes - this.#replyBytes) * REPLY_WEIGHT;
     if (operation.blocksWrites || operation.unloggedBytes !== null)
@@ -136,16 +154,13 @@ export class OutstandingTable {
    * their former IDs.
    */
   renumberFollowingReads(): number[] {
-    const operations = [...this.#outstanding.values()];
     const canceled: number[] = [];
-    this.#outstanding.clear();
-    for (const operation of operations) {
-      if (operation.followsRead) {
-        canceled.push(operation.request);
-        operation.request = this.#requestIds.first + this.#requestIds.next();
-      }
-      this.#outstanding.set(operation.request - this.#requestIds.first, operation);
+    for (const operation of this.values()) {
+      if (!operation.followsRead) continue;
+      canceled.push(operation.request);
+      operation.request = this.#requestIds.next();
     }
+    this.#rehash(this.#buckets.length);
     return canceled;
   }
 
@@ -160,20 +175,27 @@ export class OutstandingTable {
   }
 
   queueOf(session: number): OutstandingQueue {
-    let queue = this.queues.get(session);
-    if (queue === undefined) {
-      queue = new OutstandingQueue(session);
-      this.queues.set(session, queue);
-    }
-    return queue;
+    return this.queues.getOrInsertComputed(session, () => new OutstandingQueue(session));
   }
 
   remove(operation: OutstandingOperation): void {
-    const { queue, bytes, request, session } = operation;
-    this.#outstanding.delete(request - this.#requestIds.first);
+    const { queue, bytes, older, newer, nextInBucket } = operation;
+    const bucket = this.#bucketOf(operation.request);
+    let previous = this.#buckets[bucket]!;
+    if (previous === operation) this.#buckets[bucket] = nextInBucket;
+    else {
+      while (previous.nextInBucket !== operation) previous = previous.nextInBucket!;
+      previous.nextInBucket = nextInBucket;
+    }
+    if (older === null) this.#oldest = newer;
+    else older.newer = newer;
+    if (newer === null) this.#newest = older;
+    else newer.older = older;
+    operation.older = operation.newer = operation.nextInBucket = null;
+    this.count--;
     queue.remove(operation);
     if (queue.oldest === null) {
-      this.queues.delete(session);
+      this.queues.delete(queue.session);
       this.writers.note(operation);
     }
     this.pendingBytes -= bytes.length;

@@ -18,8 +18,6 @@ import { failureFor } from "../read-failure.ts";
  */
 const LARGE_BYTES_MIN = 60 * 1024;
 const NO_BYTES = new Uint8Array(0);
-/** The overhead of a reply in a shard's session table. */
-const REPLY_EXTRA_BYTES = 14;
 
 /** A forwarded operation as it is sent to the leader. */
 export interface ForwardedOperation {
@@ -100,6 +98,10 @@ export class OutstandingOperation implements ForwardedOperation {
   /** The previous and next operations in its session's queue. */
   before: OutstandingOperation | null = null;
   after: OutstandingOperation | null = null;
+  /** The same in its table, and the next operation in its bucket there. */
+  older: OutstandingOperation | null = null;
+  newer: OutstandingOperation | null = null;
+  nextInBucket: OutstandingOperation | null = null;
 
   constructor(
     request: number,
@@ -299,11 +301,6 @@ export class OutstandingQueue {
   constructor(session: number) {
     this.session = session;
     this.isClient = isClientSession(session);
-  }
-
-  /** Counts the reply to a write. */
-  noteReply(bytes: number): void {
-    this.storedBytes += bytes + REPLY_EXTRA_BYTES;
   }
 
   add(operation: OutstandingOperation): void {

@@ -87,10 +87,10 @@ export class ResponseQueue {
   }
 
   add(request: number, response: ForwardResponse): void {
-    if (this.#short.length > 0 || !this.#nodes.respond(this.#to, request, response)) {
-      this.#short.push({ request, response });
-      if (response.kind === "done") this.#shortBytes += response.reply.length;
-    }
+    if (this.#short.length === 0 && this.#nodes.respond(this.#to, request, response)) return;
+    const kept = response.kind === "done" && { ...response, reply: Buffer.from(response.reply) };
+    this.#short.push({ request, response: kept || response });
+    if (kept) this.#shortBytes += kept.reply.length;
   }
 
   addLong(request: number, chunks: ReplyChunks): void {

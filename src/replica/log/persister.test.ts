@@ -2,6 +2,7 @@
 import { describe, expect, test } from "vitest";
 import { type Entry, EntryType, type HardState, type Ready } from "../../raft/types.ts";
 import type { Raft } from "../../raft/raft-core.ts";
+import { Durability } from "../../raft/durability.ts";
 import { Persister } from "./persister.ts";
 import type { ReplicaLog } from "../replica-host.ts";
 
@@ -43,7 +44,8 @@ const CONF = { voters: [1], votersOutgoing: [], learners: [], learnersNext: [], 
 function persist(given: Partial<Ready>): string[] {
   const log = new Log();
   const hardState: HardState = { term: 2, vote: 0, commit: 3 };
-  const raft = { persisted: () => {} } as unknown as Raft;
+  const raft = { durable: new Durability(0, 0) } as unknown as Raft;
+  raft.durable.begin(0, 0);
   const ready = { write: 1, hardState, mustSync: false, snapshot: null, entries: [], ...given };
   const clock = { monotonicMs: () => 0, wallMs: () => 0 };
   new Persister(1, raft, false, hardState).persist(log, ready as Ready, clock);
@@ -97,17 +99,23 @@ describe("Persister", () => {
 
 test("reports the last write of the durable frames while later ones are pending", () => {
   const [log, reported] = [new Log(), new Array<number>()];
-  const raft = { persisted: (write: number) => void reported.push(write) } as unknown as Raft;
+  const durable = new Durability(3, 3);
+  const persisted = (write: number) => {
+    reported.push(write);
+    durable.done(write, []);
+  };
+  const raft = { durable, persisted } as unknown as Raft;
   const persister = new Persister(1, raft, false, { term: 2, vote: 0, commit: 3 });
   const clock = { monotonicMs: () => 0, wallMs: () => 0 };
   for (const [at, frame] of [1, 1, 2, 4, 4, 5].entries()) {
     log.nextSequence = frame;
-    const ready = { write: at + 1, hardState: null, snapshot: null, entries: [entry(4 + at)] };
+    const write = durable.begin(4 + at, 3);
+    const ready = { write, hardState: null, snapshot: null, entries: [entry(4 + at)] };
     persister.persist(log, ready as unknown as Ready, clock);
   }
   for (const frame of [1, 1, 3, 4]) persister.onDurable(frame);
   expect(reported).toEqual([2, 3, 5]);
-  expect(persister.isIdle).toBe(false);
+  expect(durable.writesInFlight).toBe(1);
   persister.onDurable(5);
-  expect([reported.at(-1), persister.isIdle]).toEqual([6, true]);
+  expect([reported.at(-1), durable.writesInFlight]).toEqual([6, 0]);
 });

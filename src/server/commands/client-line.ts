@@ -57,7 +57,7 @@ export function clientLine(session: Session): string {
 }
 
 function featureFieldsOf(session: Session): ClientListFields[] {
-  return session.server.parts.all.map((part) => part.describe?.(session) ?? {});
+  return session.server.parts.having("describe").map((part) => part.describe!(session));
 }
 
 function seconds(ms: number): number {
@@ -75,5 +75,6 @@ export function flagsOf(
   if (state.noEvict) flags += "e";
   if (state.noTouch) flags += "T";
   if (state.isAtomic) flags += "a";
+  if (flags === "") return "N";
   return FLAGS.filter((flag) => flags.includes(flag)).join("") || "N";
 }

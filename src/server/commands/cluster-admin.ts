@@ -38,10 +38,7 @@ function forget(session: Session, args: Args, reply: ReplyWriter): void {
     reply.error(`ERR Unknown node ${echoed(args, 2)}`);
     return;
   }
-  const nodeId = member.id;
-  runAdminOperation(session, `node ${nodeId}`, async () => {
-    await session.server.node.removeNode(nodeId);
-  });
+  runAdminOperation(session, `node ${member.id}`, () => session.server.node.removeNode(member.id));
 }
 
 /** `FAILOVER [TO host port [FORCE]] [ABORT] [TIMEOUT ms]`. FORCE and TIMEOUT have no effect. */

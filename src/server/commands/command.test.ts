@@ -35,6 +35,20 @@ describe("COMMAND", () => {
     expect(tester.connect().ask(line)).toBe(reply);
   });
 
+  test("a stored reply is used only for the same request and protocol", async () => {
+    const tester = await ServerTester.start();
+    const client = tester.connect();
+    for (const protocol of [2, 3, 2]) {
+      client.ask(`HELLO ${protocol}`);
+      for (const name of ["get", "SET", "client|list"]) {
+        // A reply for several names is never stored.
+        expect(client.ask(`COMMAND DOCS ${name}`)).toBe(client.ask(`COMMAND DOCS ${name} nosuch`));
+        const info = client.ask(`COMMAND INFO ${name}`).slice("*1 ".length);
+        expect(client.ask(`COMMAND INFO ${name} ${name}`)).toBe(`*2 ${info} ${info}`);
+      }
+    }
+  });
+
   test("COUNT excludes subcommands", async () => {
     const tester = await ServerTester.start();
     const roots = tester.server.commands.all.filter(({ name }) => !name.includes("|"));

@@ -3,19 +3,40 @@
 import { CommandDocs } from "../../commands/description/docs.ts";
 import type { Args } from "../../resp/args.ts";
 import type { ReplyWriter } from "../../resp/reply-writer.ts";
+import { RespWriter } from "../../resp/writer.ts";
 import type { SessionCommand } from "../core/feature.ts";
 import type { Session } from "../core/session.ts";
-import { family, type SessionCommandRow } from "./family.ts";
+import { argumentText, family, type SessionCommandRow } from "./family.ts";
 
-/** The `CommandDocs` of each server, created on first use. */
-const docsByServer = new WeakMap<Session["server"], CommandDocs>();
+/**
+ * The `CommandDocs` of each server and its encoded replies, created on first use. They depend only
+ * on the command table, and not on the user or the feature level.
+ */
+const docsByServer = new WeakMap<Session["server"], readonly [CommandDocs, Map<string, Buffer>]>();
 
 function run({ server }: Session, args: Args, reply: ReplyWriter): void {
-  const docs =
-    docsByServer.get(server) ??
-    new CommandDocs(server.commands.all.map(({ description }) => description));
-  docsByServer.set(server, docs);
-  docs.run(args, reply);
+  const [docs, replies] = docsByServer.getOrInsertComputed(server, () => [
+    new CommandDocs(server.commands.all.map(({ description }) => description)),
+    new Map(),
+  ]);
+  const topic = reply instanceof RespWriter ? topicOf(server, args) : null;
+  if (topic === null) return docs.run(args, reply);
+  const encoded = replies.getOrInsertComputed(`${reply.protocol} ${topic}`, () => {
+    const writer = new RespWriter(1024);
+    writer.protocol = reply.protocol;
+    docs.run(args, writer);
+    return writer.take();
+  });
+  reply.raw(encoded);
+}
+
+/** Names a request for all commands or for a known one, so that the number of names is bounded. */
+function topicOf({ commands }: Session["server"], args: Args): string | null {
+  const kind = args.count === 1 || args.is(1, "INFO") ? "info" : args.is(1, "DOCS") ? "docs" : null;
+  if (kind === null) return args.count === 2 && args.is(1, "LIST") ? "list" : null;
+  if (args.count <= 2) return kind;
+  const entry = args.count === 3 ? commands.byName(argumentText(args, 2)) : undefined;
+  return entry === undefined ? null : `${kind} ${entry.name}`;
 }
 
 type SubcommandSummary = readonly [name: string, syntax: string, summary: string];

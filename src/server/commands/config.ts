@@ -35,14 +35,25 @@ export const NO_REWRITE: string =
   "ERR CONFIG REWRITE is not supported. To persist a setting, add it to the file passed with " +
   "--config, or set its KVORUM_... environment variable";
 
+/** The parameters of each server by name, with the bytes of the name. Created on first use. */
+const namedByServer = new WeakMap<RespServer, ReadonlyMap<string, readonly [Parameter, Buffer]>>();
+
+function namedParameters({ parameters }: RespServer): Map<string, [Parameter, Buffer]> {
+  return new Map(parameters.map((each) => [each.name, [each, Buffer.from(each.name)]]));
+}
+
 function get({ server }: Session, args: Args, reply: ReplyWriter): void {
   const found = new Set<Parameter>();
-  const named = server.parameters.map((each) => [each, Buffer.from(each.name)] as const);
+  const named = namedByServer.getOrInsertComputed(server, namedParameters);
   for (let at = 2; at < args.count; at++) {
     // `argumentText` truncates very long patterns, which is harmless because no parameter name is
     // that long.
-    const pattern = Buffer.from(argumentText(args, at).toLowerCase(), "latin1");
-    for (const [parameter, name] of named) {
+    const text = argumentText(args, at).toLowerCase();
+    const exact = named.get(text);
+    if (exact !== undefined) found.add(exact[0]);
+    if (!/[*?[\\]/.test(text)) continue;
+    const pattern = Buffer.from(text, "latin1");
+    for (const [parameter, name] of named.values()) {
       if (globMatches(pattern, 0, pattern.length, name, 0, name.length)) found.add(parameter);
     }
   }

@@ -146,7 +146,7 @@ function reset(session: Session, _args: Args, reply: ReplyWriter): void {
 
 function quit(session: Session, _args: Args, reply: ReplyWriter): void {
   session.isEnding = true;
-  for (const part of session.server.parts.all) part.onQuit?.(session);
+  for (const part of session.server.parts.having("onQuit")) part.onQuit!(session);
   reply.ok();
 }
 

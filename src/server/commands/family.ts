@@ -8,6 +8,7 @@ import { unknownSubcommand } from "../../commands/errors.ts";
 import { displaySyntax } from "../../commands/description/syntax.ts";
 import type { Args } from "../../resp/args.ts";
 import type { ReplyWriter } from "../../resp/reply-writer.ts";
+import { isAscii } from "../../resp/writer.ts";
 import type { SessionCommand } from "../core/feature.ts";
 import type { RespServer } from "../core/resp-server.ts";
 import { CLUSTER_DISABLED, rejectsClusterCommands } from "../core/standalone.ts";
@@ -131,11 +132,13 @@ const WORD_BYTES_MAX = 4096;
 
 /** Returns an argument as text with one character per byte, truncated to `WORD_BYTES_MAX`. */
 export function argumentText(args: Args, index: number): string {
+  if (args.length(index) <= WORD_BYTES_MAX) return args.text(index);
   return Buffer.from(args.bytesAt(index).subarray(0, WORD_BYTES_MAX)).toString("latin1");
 }
 
 /** Writes latin1 text as a bulk string. */
 export function writeBytes(text: string, reply: ReplyWriter): void {
+  if (isAscii(text)) return reply.bulkText(text);
   const bytes = Buffer.from(text, "latin1");
   reply.bulk(bytes, viewOf(bytes), 0, bytes.length);
 }
@@ -162,9 +165,9 @@ export interface ReplyFields {
 type ReplyFieldValue = number | string | (() => void) | readonly (number | ReplyFields)[];
 
 export function writeMap(reply: ReplyWriter, fields: ReplyFields): void {
-  const entries = Object.entries(fields);
-  reply.map(entries.length);
-  for (const [name, value] of entries) {
+  reply.map(Object.keys(fields).length);
+  for (const name in fields) {
+    const value = fields[name]!;
     reply.bulkText(name);
     if (typeof value === "number") reply.integer(value);
     else if (typeof value === "string") reply.bulkText(value);

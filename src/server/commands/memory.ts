@@ -8,6 +8,7 @@ import { humanBytes, ratio } from "../info/section.ts";
 import type { RespServer } from "../core/resp-server.ts";
 import type { Session } from "../core/session.ts";
 import { container } from "./family.ts";
+import { clientBufferBytes } from "../info/server-sections.ts";
 import { UsedMemory } from "../info/used-memory.ts";
 import { allocatedBytes } from "../report/state-report.ts";
 
@@ -30,21 +31,17 @@ function memoryStats(server: RespServer): readonly MemoryStat[] {
   const { node, backend } = server;
   const keyspace = node.keyspace();
   const process = node.process();
-  const { usedBytes: used, peakBytes: peak } = server.get(UsedMemory).sample();
-  const allocated = allocatedBytes(node);
+  const { usedBytes: used, peakBytes: peak } = server.get(UsedMemory).sample(keyspace);
+  const allocated = allocatedBytes(node, keyspace);
   const active = process.heapTotalBytes + process.externalBytes;
   const keys = keyspace.databases.reduce((sum, database) => sum + database.keys, 0);
-  let clientBytes = 0;
-  for (const session of server.sessions.values()) {
-    clientBytes += session.queryBufferBytes + session.connection.bufferedBytes;
-  }
   return [
     ["peak.allocated", peak],
     ["total.allocated", used],
     ["startup.allocated", 0],
     ["replication.backlog", 0],
     ["clients.slaves", 0],
-    ["clients.normal", clientBytes],
+    ["clients.normal", clientBufferBytes(server)],
     ["cluster.links", 0],
     ["aof.buffer", backend.pendingBytes],
     ["lua.caches", 0],
@@ -84,9 +81,10 @@ function doctor(session: Session, _args: Args, reply: ReplyWriter): void {
 }
 
 function diagnosis({ node }: RespServer): string {
-  const used = allocatedBytes(node);
+  const keyspace = node.keyspace();
+  const used = allocatedBytes(node, keyspace);
   const { rssBytes } = node.process();
-  const { liveBytes, deadBytes, tokenBytes } = node.keyspace();
+  const { liveBytes, deadBytes, tokenBytes } = keyspace;
   const findings: string[] = [];
   // Check this before the low-memory case, because with a small `maxmemory`, writes with tokens are
   // rejected even at low memory use.

@@ -17,7 +17,8 @@ function role(session: Session, _args: Args, reply: ReplyWriter): void {
 
 function writeLeaderRole(session: Session, reply: ReplyWriter): void {
   const { node } = session.server;
-  const replicas = node.report.nodes().filter((member) => !member.isSelf && member.isOnline);
+  const members = node.report.nodeCount() === 1 ? [] : node.report.nodes();
+  const replicas = members.filter((member) => !member.isSelf && member.isOnline);
   reply.array(3);
   reply.bulkText("master");
   reply.integer(combinedProgress(comparableShards(node.report.localShards())).commitIndex);

@@ -107,8 +107,7 @@ export class AccessGate {
     failpoints.reached?.("access.blocked");
     this.#held.set(session, { usesScripts, needsQuorum, waitedMs: 0 });
     holds.awaitsAccess = true;
-    holds.pause();
-    holds.keepReading();
+    holds.pause(true);
     this.#startWaiting();
     return false;
   }

@@ -235,6 +235,10 @@ export class KeyObservers {
   }
 }
 
+const SHORT_REPLY_BYTES = 256;
+/** Holds at most one writer. Many targets receive only one reply, and allocating is slow. */
+const spareWriters: RespWriter[] = [];
+
 /**
  * The reply target of operations that the server submits on its own behalf. Subclasses receive each
  * reply as RESP bytes.
@@ -243,7 +247,7 @@ export abstract class RawReplyTarget implements ReplyTarget {
   readonly protocol: number;
   readonly sessionId: number;
   abstract readonly acknowledged: number;
-  readonly #writer = RespWriter.for(this, 256);
+  #writer: RespWriter | null = null;
 
   /** @param sessionId The identity by which retried writes are deduplicated. */
   constructor(protocol: number, sessionId: number) {
@@ -252,6 +256,8 @@ export abstract class RawReplyTarget implements ReplyTarget {
   }
 
   openReply(_sequence: number): ReplyWriter {
+    this.#writer ??= spareWriters.pop() ?? RespWriter.for(this, SHORT_REPLY_BYTES);
+    this.#writer.recipient = this;
     this.#writer.reset(this.protocol);
     return this.#writer;
   }
@@ -262,8 +268,14 @@ export abstract class RawReplyTarget implements ReplyTarget {
   }
 
   closeReply(sequence: number, isRead = false): void {
-    if (this.#writer.overflowed) this.#writer.rejectOverflow(0, isRead);
-    this.rawReply(sequence, this.#writer.take());
+    const writer = this.#writer!;
+    if (writer.overflowed) writer.rejectOverflow(0, isRead);
+    const bytes = writer.take();
+    if (writer.bytes.length === SHORT_REPLY_BYTES) {
+      spareWriters[0] = writer;
+      writer.recipient = this.#writer = null;
+    }
+    this.rawReply(sequence, bytes);
   }
 
   abstract rawReply(sequence: number, bytes: Uint8Array): void;

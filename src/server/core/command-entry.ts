@@ -4,6 +4,7 @@ import type { ClusterFeature } from "../../base/features.ts";
 import { WIDE_ZERO } from "../../base/zero.ts";
 import type { CommandDescription, DataCommand, KeyRequirements } from "../../commands/command.ts";
 import { CommandId } from "../../commands/ids.ts";
+import type { CommandTable } from "../../commands/table.ts";
 import { LatencyHistogram, LatencySampler } from "../../telemetry/latency-histogram.ts";
 import { isAudited } from "./audit.ts";
 import { SETUP_COMMANDS } from "./setup-commands.ts";
@@ -13,9 +14,9 @@ export interface SessionCommandTraits extends CommandDescription {
   /**
    * Whether the command waits until all earlier commands of the session are answered, and delays
    * later ones. Set it for a command that changes the protocol, ends the session or depends on
-   * earlier replies.
+   * earlier replies. With `localReads`, it waits only if it can then read without an operation.
    */
-  readonly barrier?: boolean;
+  readonly barrier?: boolean | "localReads";
   /** Whether the arguments may contain secrets, and must never be shown or logged. */
   readonly hidesArguments?: boolean;
   /** The arguments that are channels or channel patterns, for ACL checks. */
@@ -70,8 +71,10 @@ export class CommandEntry {
   readonly deniesOutOfMemory: boolean;
   readonly allowsUnauthenticated: boolean;
   readonly notInTransaction: boolean;
-  readonly isBarrier: boolean;
+  readonly barrier: boolean | "localReads";
   readonly isContainer: boolean;
+  /** A container's subcommands by their own names. Null until the first one is looked up. */
+  subcommands: CommandTable<{ readonly name: string; readonly entry: CommandEntry }> | null = null;
   /** Whether the command sets the state of its connection. See setup-commands.ts. */
   readonly isSetup: boolean;
   readonly channels: ChannelArguments | null;
@@ -182,7 +185,7 @@ export class CommandEntry {
       data.memoryNeeded === undefined &&
       (!runsSingly || this.mayBeLong) &&
       !command.name.includes("|");
-    this.isBarrier = session?.barrier === true;
+    this.barrier = session?.barrier ?? false;
     this.isContainer = session?.isContainer === true;
     this.isSetup = SETUP_COMMANDS.has(command.name);
     this.hidesArguments = session?.hidesArguments === true;

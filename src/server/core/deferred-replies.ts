@@ -15,14 +15,15 @@ export type LateReply = ((reply: ReplyWriter) => void) | readonly Buffer[] | Fai
 /**
  * Defers the reply to the current command and pauses the session's input.
  *
+ * @param keepsReading See `InputHolds.pause`.
  * @returns A function that completes the command. Call it once, with a callback that writes the
  *   reply.
  */
-export function deferReply(session: Session): (write: LateReply) => void {
+export function deferReply(session: Session, keepsReading = false): (write: LateReply) => void {
   const { holds, server } = session;
   invariant(!holds.deferred, "a session has at most one deferred reply");
-  holds.deferred = true;
-  holds.pause();
+  holds.deferred = holds.isSerial = true;
+  holds.pause(keepsReading);
   return (write) => {
     holds.deferred = false;
     if (session.closed) return;

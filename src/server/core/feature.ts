@@ -233,6 +233,7 @@ export class PartRegistry {
   readonly specialHandlers: readonly NonNullable<Feature["runSpecial"]>[];
   readonly enqueue: Feature["enqueue"];
   readonly #byClass = new Map<PartClass, FeaturePart>();
+  readonly #byHook = new Map<keyof FeaturePart, readonly FeaturePart[]>();
   readonly #slowUsecs = new Map<FeaturePart, number>();
 
   constructor(features: readonly Feature[]) {
@@ -248,6 +249,12 @@ export class PartRegistry {
       for (const [name, Part] of Object.entries<PartClass>(services))
         Object.assign(this.services, { [name]: this.get(Part) });
     }
+    this.#byHook.clear();
+  }
+
+  /** Returns the parts that have a hook. Searching all parts for it is slower than most hooks. */
+  having(hook: keyof FeaturePart): readonly FeaturePart[] {
+    return this.#byHook.getOrInsertComputed(hook, () => this.all.filter((part) => hook in part));
   }
 
   get<Instance extends FeaturePart>(partClass: PartClass<Instance>): Instance {
@@ -260,7 +267,9 @@ export class PartRegistry {
   setEnabled(part: FeaturePart, isOn: boolean): void {
     const before = this.active;
     if (before.includes(part) === isOn) return;
-    this.active = this.all.filter((each) => (each === part ? isOn : before.includes(each)));
+    const byPosition = (left: FeaturePart, right: FeaturePart): number =>
+      this.all.indexOf(left) - this.all.indexOf(right);
+    this.active = isOn ? [...before, part].sort(byPosition) : before.filter((it) => it !== part);
     this.hasCommandHooks = this.active.some(
       (each) => each.admit !== undefined || each.beforeCommand !== undefined,
     );
@@ -283,7 +292,7 @@ export class PartRegistry {
 
   /** The number of clients that are blocked in a command or paused. */
   get blockedCount(): number {
-    return this.all.reduce((sum, { blockedCount = 0 }) => sum + blockedCount, 0);
+    return this.having("blockedCount").reduce((sum, part) => sum + part.blockedCount!, 0);
   }
 
   /** Reports to the enabled parts that a client's buffers have grown by `bytes`. */
@@ -294,7 +303,8 @@ export class PartRegistry {
   /** Passes the command that has just run to the `onSample` hooks, and resets `untilSample`. */
   sample(session: Session, args: Args): void {
     let count = UNSAMPLED_MAX;
-    for (const part of this.all) count = Math.min(count, part.onSample?.(session, args) ?? count);
+    for (const part of this.having("onSample"))
+      count = Math.min(count, part.onSample!(session, args));
     this.untilSample = count;
   }
 }
@@ -314,15 +324,7 @@ export function withInsertedRows<Row>(
   features: readonly Feature[],
   addedAfter: (row: Row, feature: Feature) => readonly Row[] | undefined,
 ): Row[] {
-  const all: Row[] = [];
-  for (const row of rows) {
-    all.push(row);
-    for (const feature of features) {
-      const added = addedAfter(row, feature);
-      if (added !== undefined) all.push(...added);
-    }
-  }
-  return all;
+  return rows.flatMap((row) => [row, ...features.flatMap((each) => addedAfter(row, each) ?? [])]);
 }
 
 /** Returns the commands of all features, in the order in which they are listed. */

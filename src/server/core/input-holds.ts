@@ -48,6 +48,8 @@ export class InputHolds {
   awaited: "nothing" | "room" | "values" = "nothing";
   /** A command has deferred its reply. The input is paused until that reply is written. */
   deferred = false;
+  /** Whether a deferred reply or a wait for all earlier replies is among the reasons. */
+  isSerial = false;
   /** The deferred command is blocked on data that may never arrive. */
   blocked = false;
   /** The blocked command has submitted an attempt, which even its timeout has to wait for. */
@@ -63,32 +65,29 @@ export class InputHolds {
     this.#session = session;
   }
 
-  /** Pauses the input. The caller records the reason in one of the fields. */
-  pause(): void {
-    if (this.paused) return;
+  /**
+   * Pauses the input. The caller records the reason in one of the fields.
+   *
+   * @param keepsReading Whether the socket is still read, and the input is buffered up to a limit.
+   *   This detects the disconnection of a blocked client, and avoids a deadlock with a client that
+   *   writes its whole pipeline before it reads.
+   */
+  pause(keepsReading = false): void {
+    if (keepsReading && !this.#isFull) this.#session.connection.resume();
+    else if (!this.paused) this.#session.connection.pause();
     this.paused = true;
-    this.#session.connection.pause();
   }
 
   /** Pauses the input until all open operations have been answered. */
-  awaitReplies(): void {
-    this.awaitsReplies = true;
-    this.pause();
+  awaitReplies(keepsReading = false): void {
+    this.awaitsReplies = this.isSerial = true;
+    this.pause(keepsReading);
   }
 
   /** Runs no further commands until `Session.release`. The current command finishes. */
-  hold(): void {
+  hold(keepsReading = false): void {
     this.held = true;
-    this.pause();
-  }
-
-  /**
-   * Keeps reading the socket while no commands run, and buffers the input up to a limit. This
-   * detects the disconnection of a blocked client, and avoids a deadlock with a client that writes
-   * its whole pipeline before it reads.
-   */
-  keepReading(): void {
-    if (!this.#isFull) this.#session.connection.resume();
+    this.pause(keepsReading);
   }
 
   /** Stops reading the socket if the buffered input exceeds the limit. */

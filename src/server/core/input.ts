@@ -187,6 +187,7 @@ export class SessionInput {
   #unblockIfRequested(): void {
     const pending = this.#pending;
     if (pending === null || pending.length < UNBLOCK_REQUEST.length) return;
+    if (pending.bytes[pending.start + 1] !== UNBLOCK_REQUEST.charCodeAt(1)) return;
     const next = pending.bytes.subarray(pending.start, pending.start + UNBLOCK_REQUEST.length);
     if (String.fromCharCode(...next).toUpperCase() === UNBLOCK_REQUEST)
       this.#session.server.services.blockedClients?.unblock(this.#session, false);
@@ -301,7 +302,8 @@ class PendingInput {
   /** The next command cannot be complete until this many bytes are buffered. */
   neededBytes = 0;
   #bytesSinceYield = 0;
-  readonly args: Args = new Args();
+  /** V8 keeps arrays of this capacity on its heap, where they are cheap. */
+  readonly args: Args = new Args(16);
   readonly parser: CommandParser = new CommandParser(defaultLimits);
 
   /** Starts with a copy of `bytes[from, end)`. */
@@ -349,7 +351,7 @@ class PendingInput {
     if (at > this.start) this.parser.reset();
     this.start = at;
     const wanted = Math.min(this.neededBytes + HEADROOM_BYTES, PREALLOCATED_BYTES_MAX);
-    if (wanted > this.length) this.#ensureCapacity(wanted - this.length);
+    if (this.neededBytes > 0 && wanted > this.length) this.#ensureCapacity(wanted - this.length);
     return false;
   }
 

@@ -10,8 +10,7 @@ import { followsRedirects } from "./redirection.ts";
 import { isKvorumLibrary } from "./session-state.ts";
 import type { WaitingSession } from "./input-holds.ts";
 
-/** Releases of redis-py before 5.0 send no name. */
-const PYTHON_CLIENT = /^($|redis-py|valkey-py)/;
+const PYTHON_CLIENT = /^(redis|valkey)-py/;
 const OUTAGE = /^(CLUSTERDOWN|TRYAGAIN) /;
 const KEY_BYTES_MAX = 256;
 /** A larger operation is not copied, and so is not submitted again. */
@@ -79,7 +78,7 @@ export class WorkerConnection {
     const session = this.#session;
     const { holds, order, state } = session;
     const key = keyOf(entry, args);
-    const line = `${entry.name} ${key}`;
+    const line = key === null ? "" : `${entry.name} ${key}`;
     const kind = key === null ? undefined : KINDS.find(([, pattern]) => pattern.test(line))?.[0];
     this.#isRecognized ||= kind !== undefined || key?.startsWith("rq:") === true;
     // Celery's transaction that measures a queue starts with a key of any name.
@@ -89,8 +88,7 @@ export class WorkerConnection {
       return true;
     }
     if (order.open > 0 && (this.isWorker || kind !== undefined)) {
-      holds.awaitReplies();
-      holds.keepReading();
+      holds.awaitReplies(true);
       return false;
     }
     this.isWorker ||= kind === "work" || kind === "delivery";
@@ -118,8 +116,7 @@ export class WorkerConnection {
     server.backend.submit(command, isWrite, database, args, target, sequence);
     if (!this.isWorker || order.open === 0) return;
     // Bad input is answered without `admit`, and would take the sequence number of a retry.
-    holds.awaitReplies();
-    holds.keepReading();
+    holds.awaitReplies(true);
   }
 
   /** Whether a failure is withheld, so that the operation, which has not run, can be retried. */
@@ -151,7 +148,9 @@ export class WorkerConnection {
 
 function mayBeRedisPy(session: WaitingSession): boolean {
   const { state } = session;
-  if (!state.onMainPort || !PYTHON_CLIENT.test(state.libraryName)) return false;
+  // Releases of redis-py before 5.0 send no name.
+  const isPython = state.libraryName === "" || PYTHON_CLIENT.test(state.libraryName);
+  if (!state.onMainPort || !isPython) return false;
   const isForCluster = state.hasRequestedTopology || state.hasRequestedClusterInfo;
   return !isForCluster && !isKvorumLibrary(state) && !followsRedirects(session);
 }

@@ -5,10 +5,12 @@ import { limits } from "../../base/limits/limits.ts";
 import type { CommandContext, DataCommand, KeyRequirements } from "../../commands/command.ts";
 import { applyRead } from "../../commands/read-memory.ts";
 import type { Args } from "../../resp/args.ts";
+import type { ReplyWriter } from "../../resp/reply-writer.ts";
 import type { CommandEntry } from "./command-entry.ts";
 import { Dispatch, type DispatchResult, type FinalDispatch } from "./feature.ts";
 import type { RespServer } from "./resp-server.ts";
 import type { Session } from "./session.ts";
+import type { ReadEncoder } from "./session-state.ts";
 import {
   DEFAULT_READ_CONSISTENCY,
   type ReadConsistency,
@@ -32,9 +34,12 @@ export function readNow(
   entry.calls++;
   server.batch.readAhead.isRequested = true;
   const { length: from, errors } = writer;
+  const encoder = session.state.readEncoder && usableEncoderOf(session);
   try {
-    if (entry.isFast) runFast(server, entry, context, args);
-    else runTimed(session, entry, context, args);
+    const reply = encoder?.beginRead(writer) ?? writer;
+    if (entry.isFast) runFast(server, entry, context, args, reply);
+    else runTimed(session, entry, context, args, reply);
+    encoder?.endRead();
   } catch (error) {
     // A key that is not among the arguments could not be checked in advance, and its value was
     // corrupt.
@@ -48,19 +53,25 @@ export function readNow(
   if (writer.errors !== errors) session.meter?.checkReply(writer, from);
 }
 
+/** Returns null if the reply must be RESP, for a filter or the limit on values from disk. */
+export function usableEncoderOf({ state, hidesKeys, server }: Session): ReadEncoder | null {
+  return hidesKeys || server.batch.hasColdValues ? null : state.readEncoder;
+}
+
 /** Runs a constant-time read. Only a sample of these reads is timed, for statistics. */
 function runFast(
   server: RespServer,
   entry: CommandEntry,
   context: CommandContext,
   args: Args,
+  reply: ReplyWriter,
 ): void {
-  const { clock, writer } = server;
+  const { clock } = server;
   const { isDue } = entry.sampling;
   const startMs = isDue ? clock.monotonicMs() : 0;
   server.batch.timedUntilMs = 0;
-  if (server.batch.hasColdValues) applyRead(entry.data!, context, args, writer);
-  else entry.data!.apply(context, args, writer);
+  if (server.batch.hasColdValues) applyRead(entry.data!, context, args, reply);
+  else entry.data!.apply(context, args, reply);
   if (isDue) entry.recordTime((clock.monotonicMs() - startMs) * 1000, entry.sampling.countTimed(1));
   else entry.sampling.countUntimed(1);
 }
@@ -71,14 +82,15 @@ function runTimed(
   entry: CommandEntry,
   context: CommandContext,
   args: Args,
+  reply: ReplyWriter,
 ): void {
   const { server } = session;
   const { clock, writer } = server;
   const startMs = server.batch.timedUntilMs || clock.monotonicMs();
   invariant(entry.data !== null, "a timed read is a data command");
   const errorsBefore = writer.errors;
-  if (server.batch.hasColdValues) applyRead(entry.data, context, args, writer);
-  else entry.data.apply(context, args, writer);
+  if (server.batch.hasColdValues) applyRead(entry.data, context, args, reply);
+  else entry.data.apply(context, args, reply);
   if (writer.errors !== errorsBefore) entry.failedCalls++;
   const endMs = clock.monotonicMs();
   const usec = (endMs - startMs) * 1000;
@@ -163,9 +175,8 @@ export function submitLong(session: Session, entry: CommandEntry, args: Args): F
     const mode = readModeOf(session);
     server.backend.submitLong(entry.data!, mode, state.database, args, session, order.issued++);
   }
-  holds.awaitReplies();
   // Keep reading the socket, to detect a disconnection.
-  holds.keepReading();
+  holds.awaitReplies(true);
   return isIdle ? Dispatch.done : Dispatch.retry;
 }
 

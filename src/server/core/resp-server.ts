@@ -216,14 +216,14 @@ export class RespServer {
     session.state.createdMs = session.state.lastInteractionMs = this.clock.monotonicMs();
     this.sessions.add(session, isShared);
     this.users.assignInitialUser(session);
-    for (const part of this.parts.all) part.onAccepted?.(session);
+    for (const part of this.parts.having("onAccepted")) part.onAccepted!(session);
     return session;
   }
 
   onSessionClosed(session: Session): void {
     this.sessions.remove(session);
     this.environment.identities.clients.disconnect(session, this.clock.monotonicMs());
-    for (const part of this.parts.all) part.onClosed?.(session);
+    for (const part of this.parts.having("onClosed")) part.onClosed!(session);
     this.replies.drop(session);
   }
 
@@ -295,7 +295,12 @@ export class RespServer {
   /** Returns the subcommand that `args` names, or the container if it has no arguments. */
   subcommandOf(group: CommandEntry, args: Args): CommandEntry | undefined {
     if (args.count === 1) return group;
-    return this.commands.lookupSubcommand(group.name, args.bytes, args.offset(1), args.length(1));
+    group.subcommands ??= new CommandTable(
+      this.commands.all
+        .filter(({ name }) => name.startsWith(`${group.name}|`))
+        .map((entry) => ({ name: entry.name.slice(group.name.length + 1), entry })),
+    );
+    return group.subcommands.lookup(args.bytes, args.offset(1), args.length(1))?.entry;
   }
 
   /** Logs the failure of a command that was answered before it had finished. */

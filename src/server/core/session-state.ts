@@ -1,4 +1,6 @@
 // The state that a session keeps between commands, apart from its input and output buffers.
+import type { ReplyWriter } from "../../resp/reply-writer.ts";
+import type { RespWriter } from "../../resp/writer.ts";
 import type { CommandEntry } from "./command-entry.ts";
 import type { OpenTransaction, WatchedKeys } from "./transaction-state.ts";
 import type { DataCommand } from "../../commands/command.ts";
@@ -15,6 +17,13 @@ import {
 import type { ClusterLevel } from "./cluster-level.ts";
 import type { NodeServices } from "./server-options.ts";
 import type { ShardDetail } from "../report/cluster-report.ts";
+
+/** Writes the replies of an in-process client's immediate reads in its own format, not as RESP. */
+export interface ReadEncoder {
+  /** @param isTransaction The reply stays a RESP array, and each of its elements is encoded. */
+  beginRead(session: RespWriter, isTransaction?: boolean): ReplyWriter;
+  endRead(): void;
+}
 
 /** The per-connection state that commands read and modify. */
 export class SessionState {
@@ -39,6 +48,7 @@ export class SessionState {
   isLoad = true;
   /** For an in-process client, the causes of error replies by sequence number. Otherwise null. */
   causes: Map<number, ErrorCause> | null = null;
+  readEncoder: ReadEncoder | null = null;
   /** The modes in which the client receives data that it did not request. */
   isSubscribed = false;
   isMonitor = false;

@@ -196,19 +196,20 @@ export class Session implements ConnectionHandler, ReplyTarget {
    */
   reset(): void {
     const { state } = this;
-    for (const part of this.server.parts.all) part.onReset?.(this);
+    for (const part of this.server.parts.having("onReset")) part.onReset!(this);
     state.transaction = null;
     state.watched = null;
     state.database = 0;
     state.name = "";
     state.noEvict = false;
-    state.noTouch = false;
     state.isAtomic = false;
     state.hasRequestedTopology = false;
     state.hasRequestedClusterInfo = false;
     state.hasRequestedReport = false;
     state.isReadOnlyMode = false;
-    this.setReadConsistency(DEFAULT_READ_CONSISTENCY);
+    const hasReadOptions = state.noTouch || state.readConsistency !== DEFAULT_READ_CONSISTENCY;
+    state.noTouch = false;
+    if (hasReadOptions) this.setReadConsistency(DEFAULT_READ_CONSISTENCY);
     this.setProtocol(2);
     this.output.setReplies("on");
     this.#input.updateParserLimits();
@@ -323,14 +324,15 @@ export class Session implements ConnectionHandler, ReplyTarget {
   }
 
   #executeSession(entry: CommandEntry, args: Args): FinalDispatch {
-    if (entry.isBarrier && this.order.open > 0) {
+    const { server } = this;
+    const isBarrier = entry.barrier === "localReads" ? !server.batch.mayRedirect : entry.barrier;
+    if (isBarrier && this.order.open > 0) {
       this.holds.awaitReplies();
       return Dispatch.retry;
     }
     entry.calls++;
     const sequence = this.order.issued++;
     const reply = this.openReply(sequence);
-    const { server } = this;
     const { clock, writer } = server;
     const { isFast, sampling } = entry;
     const errorsBefore = writer.errors;
@@ -407,7 +409,7 @@ export class Session implements ConnectionHandler, ReplyTarget {
     if (!this.holds.paused || this.closed || !this.holds.mayResume(this.order.open, openMax))
       return;
     this.holds.paused = false;
-    this.holds.awaitsReplies = false;
+    this.holds.awaitsReplies = this.holds.isSerial = false;
     this.#input.runBuffered();
     if (this.holds.paused || this.closed) return;
     if (this.#inputEnded) this.#endInput();

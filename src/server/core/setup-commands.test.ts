@@ -148,6 +148,7 @@ describe("after a WATCH without a quorum", () => {
     const { tester, replayLog } = await restartWithUsers([]);
     replayLog();
     const client = tester.connect();
+    tester.backend.leads = false;
     client.send("WATCH a b\r\n");
     tester.backend.open.shift()!.fail("CLUSTERDOWN no leader");
     tester.settle();

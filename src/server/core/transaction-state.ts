@@ -6,14 +6,18 @@ import { limits } from "../../base/limits/limits.ts";
 import { decodeOperation, OperationBuffer } from "../../commands/internal/operation.ts";
 import {
   addToWatchList,
+  visitWatched,
   WATCH_HEADER_BYTES,
   type WatchedVersion,
 } from "../../commands/internal/transaction.ts";
-import type { Args } from "../../resp/args.ts";
+import { Args } from "../../resp/args.ts";
 import type { CommandEntry } from "./command-entry.ts";
 import type { SessionUser } from "./users.ts";
 
 const INITIAL_LIST_BYTES = 128;
+/** The lists that later WATCH commands take, because allocating is slow. */
+const spareLists: OperationBuffer[] = [];
+const SPARE_LISTS_MAX = 64;
 /**
  * Longer keys are identified by a digest, because V8 does not hash very long strings, so a `Set`
  * would compare each one with all others of its length.
@@ -67,7 +71,7 @@ export function decodeQueued(queued: OperationBuffer, at: number, name: string, 
  */
 export class WatchedKeys {
   /** The keys in the encoding that EXEC submits. */
-  readonly list: OperationBuffer = new OperationBuffer(INITIAL_LIST_BYTES);
+  readonly list: OperationBuffer = spareLists.pop() ?? new OperationBuffer(INITIAL_LIST_BYTES);
   readonly #names = new Set<string>();
   /** The keys that the node has failed to watch. */
   readonly #missed = new Set<string>();
@@ -101,6 +105,21 @@ export class WatchedKeys {
     if (!this.#missed.delete(name)) this.#nameBytes += NAME_BYTES + name.length;
     addToWatchList(this.list, version, args.bytes, args.view, args.offset(key), length);
     return true;
+  }
+
+  /** Visits the keys in `list` until the visitor returns false, and then returns false too. */
+  visit(visit: (keyAt: number, keyLength: number) => boolean): boolean {
+    const args = new Args(2);
+    args.setMemory(this.list.bytes, this.list.view);
+    args.lengths[1] = this.list.length;
+    return visitWatched(args, visit);
+  }
+
+  /** Gives up the list, which must not be used afterward. */
+  release(): void {
+    this.list.clear();
+    const isSmall = this.list.bytes.length === INITIAL_LIST_BYTES;
+    if (isSmall && spareLists.length < SPARE_LISTS_MAX) spareLists.push(this.list);
   }
 
   /** Records the keys of a failed WATCH. */

@@ -17,7 +17,8 @@ import type { InfoField } from "../core/feature.ts";
 import { summedSection, flag, type InfoSection, ratio, zeros } from "./section.ts";
 import type { NodeDetail, ShardDetail } from "../report/cluster-report.ts";
 import type { TransferReport } from "../report/types.ts";
-import { nodeStatus } from "../report/state-report.ts";
+import { memberCounts } from "../report/state-report.ts";
+import { peerTlsOf } from "../join-command.ts";
 
 const NO_ID = "0".repeat(40);
 
@@ -137,7 +138,8 @@ function statsFields(server: RespServer): InfoField[] {
 /** Returns the number of event loop iterations and the time spent in them. */
 function loopFields({ node, commands, cron }: RespServer): InfoField[] {
   const { loopTurns, loopBusyMs } = node.process();
-  const commandUsec = commands.all.reduce((sum, { usec }) => sum + usec, 0);
+  let commandUsec = 0;
+  for (const entry of commands.all) if (entry.latency !== null) commandUsec += entry.usec;
   return [
     ["eventloop_cycles", loopTurns],
     ["eventloop_duration_sum", Math.round(loopBusyMs * 1000)],
@@ -169,7 +171,7 @@ function replicationFields(server: RespServer, session: Session): InfoField[] {
 
 function leaderFields(session: Session): InfoField[] {
   const { node } = session.server;
-  const members = node.report.nodes();
+  const members = node.report.nodeCount() === 1 ? [] : node.report.nodes();
   const transfers = node.report.transfers();
   const replicas = members.filter((member) => !member.isSelf && member.isOnline);
   const lines = replicas.map((replica, index): InfoField => {
@@ -182,7 +184,7 @@ function leaderFields(session: Session): InfoField[] {
       `${address},state=${state},offset=${replica.durableIndex ?? 0},lag=${lag}`,
     ];
   });
-  const followers = connectedFollowers(node.report.shards(), members);
+  const followers = replicas.length === 0 ? 0 : connectedFollowers(node.report.shards(), members);
   return [["role", "master"], ["connected_slaves", followers], ...lines];
 }
 
@@ -235,7 +237,7 @@ function followerFields(session: Session): InfoField[] {
  * depend on them. With `cluster-enabled no`, it is always 0 on the main port.
  */
 function clusterFields({ node }: RespServer, session: Session): InfoField[] {
-  const isEnabled = node.identity.announcesCluster || node.report.nodes().length > 1;
+  const isEnabled = node.identity.announcesCluster || node.report.nodeCount() > 1;
   return [["cluster_enabled", flag(isEnabled && !isStandalone(session))]];
 }
 
@@ -250,24 +252,29 @@ function keyspaceFields({ node }: RespServer): InfoField[] {
 
 function kvorumFields(server: RespServer): InfoField[] {
   const { node, level } = server;
-  const status = nodeStatus(server);
+  const [role, shards, certificates] = [
+    node.report.role(),
+    node.report.shards(),
+    node.certificates(),
+  ];
   const progress = node.report.progress();
   const log = node.log();
   const snapshots = node.snapshots();
-  const members = node.report.nodes();
+  const members = node.report.nodes(shards);
+  const counts = memberCounts(members);
   return [
     ["node_id", node.identity.nodeId],
     ["node_name", node.identity.name],
     ["cluster_id", node.identity.clusterId],
-    // The replication section also has a `role` field, with Redis's values, and only the first
-    // field of a name is shown. `node_role` is always present.
-    ["node_role", status.role],
-    ["role", status.role],
-    ["leader_id", status.leaderId],
-    ["members", status.members],
-    ["voters", status.voters],
+    // The replication section also has a `role` field, with Redis's values, which hides this
+    // one. `node_role` is always present.
+    ["node_role", role],
+    ["role", role],
+    ["leader_id", counts.leaderId],
+    ["members", counts.members],
+    ["voters", counts.voters],
     ["members_online", members.filter((member) => member.isOnline).length],
-    ["hosts", status.hosts],
+    ["hosts", counts.hosts],
     ["term", progress.term],
     ["last_index", progress.lastIndex],
     ["level", level.reported],
@@ -279,7 +286,7 @@ function kvorumFields(server: RespServer): InfoField[] {
     ["lease_ms", Math.max(0, Math.round(progress.leaseMs))],
     ["fsync", node.settings.fsync],
     // The error that a write would receive, or empty if writes are accepted.
-    ["write_refusal", status.writeRefusal],
+    ["write_refusal", server.backend.writeRejection(true) ?? ""],
     ["log_bytes", log.bytes],
     ["log_segments", log.segments],
     ["log_writes", log.writes],
@@ -287,10 +294,10 @@ function kvorumFields(server: RespServer): InfoField[] {
     ...valueFields(node),
     ["event_loop_stall_ms_max", node.process().eventLoopStallMsMax.toFixed(1)],
     ...members.map(memberField),
-    ...status.transfers.map(transferField),
-    ["peer_tls", status.peerTls],
-    ...node.certificates().map(certificateField),
-    ...(status.shards.length === 0 ? [] : node.report.shards().map(shardField)),
+    ...node.report.transfers().map(transferField),
+    ["peer_tls", peerTlsOf(certificates)],
+    ...certificates.map(certificateField),
+    ...(shards.length === 1 ? [] : shards.map(shardField)),
   ];
 }
 

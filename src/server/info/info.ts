@@ -2,7 +2,7 @@
 import type { Args } from "../../resp/args.ts";
 import type { ReplyWriter } from "../../resp/reply-writer.ts";
 import { argumentText } from "../commands/family.ts";
-import { type WorkerTask, withInsertedRows, type InfoField } from "../core/feature.ts";
+import { type WorkerTask, type InfoField } from "../core/feature.ts";
 import type { RespServer } from "../core/resp-server.ts";
 import type { Session } from "../core/session.ts";
 import { queryWorkers, appliesToAllWorkers } from "../core/workers.ts";
@@ -139,27 +139,54 @@ export const infoTask: WorkerTask<ReadonlyMap<string, readonly InfoField[]>> = {
     ),
 };
 
-function withFeatures(server: RespServer, fields: readonly InfoField[]): InfoField[] {
-  return withInsertedRows(fields, server.parts.features, ([name], { infoAfter }) =>
-    infoAfter?.[name]?.(server),
-  );
+type AddedFields = (server: RespServer) => readonly InfoField[];
+
+/** What the features of each server add after a field, by its name. Created on first use. */
+const addedByServer = new WeakMap<RespServer, ReadonlyMap<string, readonly AddedFields[]>>();
+
+function addedFieldsOf({ parts }: RespServer): Map<string, AddedFields[]> {
+  const all = new Map<string, AddedFields[]>();
+  for (const [name, added] of parts.features.flatMap(({ infoAfter = {} }) =>
+    Object.entries(infoAfter),
+  ))
+    all.getOrInsert(name, []).push(added);
+  return all;
 }
 
-/**
- * Formats the sections. If two fields have the same name, only the first is included, because tools
- * put all fields into one map.
- */
+function withFeatures(server: RespServer, fields: readonly InfoField[]): InfoField[] {
+  const addedAfter = addedByServer.getOrInsertComputed(server, addedFieldsOf);
+  const all: InfoField[] = [];
+  for (const field of fields) {
+    all.push(field);
+    const added = addedAfter.get(field[0]);
+    if (added !== undefined) for (const fieldsOf of added) all.push(...fieldsOf(server));
+  }
+  return all;
+}
+
+/** Most fields rarely change, so a line is formatted again only if its field differs. */
+const lastLines = new Map(
+  sections.map((section) => [section, { fields: [] as readonly InfoField[], lines: [""] }]),
+);
+
 function textOf(
   selected: readonly InfoSection[],
   fieldsOf: (section: InfoSection) => readonly InfoField[],
 ): string {
-  const names = new Set<string>();
+  // Two sections have a `role`. Only the first shows it, because tools put all fields into one map.
+  const hasRole = selected.some(({ name }) => name === "replication");
   const texts = selected.map((section) => {
-    const fields = fieldsOf(section).filter(([name]) => !names.has(name));
-    const lines = fields.map(([name, value]) => {
-      names.add(name);
-      return `${name}:${value}\r\n`;
-    });
+    let fields = fieldsOf(section);
+    if (hasRole && section.name === "kvorum") fields = fields.filter((each) => each[0] !== "role");
+    const last = lastLines.get(section)!;
+    const { lines } = last;
+    for (let at = 0; at < fields.length; at++) {
+      const [field, before] = [fields[at]!, last.fields[at]];
+      if (field[0] === before?.[0] && field[1] === before[1]) continue;
+      lines[at] = [field[0], ":", field[1], "\r\n"].join("");
+    }
+    lines.length = fields.length;
+    last.fields = fields;
     return `# ${section.title}\r\n${lines.join("")}`;
   });
   return texts.join("\r\n");

@@ -37,12 +37,18 @@ export function humanBytes(bytes: number): string {
     value /= 1024;
     unit++;
   }
-  return unit === 0 ? `${Math.round(value)}B` : `${value.toFixed(2)}${UNITS[unit]}`;
+  return unit === 0 ? `${Math.round(value)}B` : `${twoDecimals(value)}${UNITS[unit]}`;
+}
+
+/** Formats a number that is not negative. It takes a fraction of the time of `toFixed`. */
+function twoDecimals(value: number): string {
+  const hundredths = Math.round(value * 100);
+  return `${Math.floor(hundredths / 100)}.${hundredths % 100 < 10 ? "0" : ""}${hundredths % 100}`;
 }
 
 /** Formats a ratio with two decimal places. Returns `0.00` if `whole` is 0. */
 export function ratio(part: number, whole: number): string {
-  return whole > 0 ? (part / whole).toFixed(2) : "0.00";
+  return whole > 0 ? twoDecimals(part / whole) : "0.00";
 }
 
 /** Returns zero-valued fields for things that Kvorum does not have. A `_human` field gets `0B`. */

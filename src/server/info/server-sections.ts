@@ -75,7 +75,7 @@ function clientFields(server: RespServer): InfoField[] {
   }
   return [
     ["connected_clients", server.sessions.counted],
-    ["cluster_connections", Math.max(0, server.node.report.nodes().length - 1)],
+    ["cluster_connections", Math.max(0, server.node.report.nodeCount() - 1)],
     ["maxclients", server.options.clientsMax],
     ["client_recent_max_input_buffer", queryMax],
     ["client_recent_max_output_buffer", unsentMax],
@@ -88,8 +88,8 @@ function memoryFields(server: RespServer): InfoField[] {
   const { node } = server;
   const keyspace = node.keyspace();
   const process = node.process();
-  const { usedBytes: used, peakBytes: peak } = server.get(UsedMemory).sample();
-  const allocated = allocatedBytes(node);
+  const { usedBytes: used, peakBytes: peak } = server.get(UsedMemory).sample(keyspace);
+  const allocated = allocatedBytes(node, keyspace);
   const maximum = node.settings.maxMemoryBytes;
   const waiting = clientBufferBytes(server);
   const heapGap = process.heapTotalBytes - process.heapUsedBytes;
@@ -145,11 +145,10 @@ function memoryFields(server: RespServer): InfoField[] {
 }
 
 /** Returns the total input and output that is buffered in client connections. */
-function clientBufferBytes({ sessions }: RespServer): number {
+export function clientBufferBytes({ sessions }: RespServer): number {
   let bytes = 0;
-  for (const { queryBufferBytes, connection } of sessions.values()) {
-    bytes += queryBufferBytes + connection.bufferedBytes;
-  }
+  for (const each of sessions.values())
+    bytes += each.queryBufferBytes + each.connection.bufferedBytes;
   return bytes;
 }
 

@@ -2,6 +2,7 @@
 // that `maxmemory` limits.
 import type { FeaturePart } from "../core/feature.ts";
 import type { RespServer } from "../core/resp-server.ts";
+import type { KeyspaceView } from "../node-view.ts";
 
 export class UsedMemory implements FeaturePart {
   readonly #server: RespServer;
@@ -12,8 +13,11 @@ export class UsedMemory implements FeaturePart {
   }
 
   /** Returns the current size of the data in memory, and the highest size of any sample. */
-  sample(): { readonly usedBytes: number; readonly peakBytes: number } {
-    const usedBytes = this.#server.node.keyspace().liveBytes;
+  sample(keyspace: KeyspaceView = this.#server.node.keyspace()): {
+    readonly usedBytes: number;
+    readonly peakBytes: number;
+  } {
+    const usedBytes = keyspace.liveBytes;
     this.#peakBytes = Math.max(this.#peakBytes, usedBytes);
     return { usedBytes, peakBytes: this.#peakBytes };
   }

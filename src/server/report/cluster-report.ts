@@ -80,16 +80,6 @@ export interface ReplicaStats extends ShardDetail {
   readonly stages: readonly (readonly LatencyHistogram[] | null)[];
 }
 
-const NO_PROGRESS: ReplicaProgress = {
-  term: 0,
-  lastIndex: 0,
-  commitIndex: 0,
-  appliedIndex: 0,
-  snapshotIndex: 0,
-  retriedWriteBytes: 0,
-  leaseMs: 0,
-};
-
 /** The public members of {@link ClusterReporter}, as a type that test fakes can implement. */
 export type ClusterReports = Pick<ClusterReporter, keyof ClusterReporter>;
 
@@ -102,6 +92,8 @@ export class ClusterReporter {
   readonly #slots = new Map<number, readonly ReportedSlotRange[]>();
   #slotsVersion = -1;
   readonly #shardIds = new Map<number, string>();
+  readonly #confNodes = new WeakMap<object, readonly number[]>();
+  readonly #nodeNames = new Map<number, string>();
   readonly #linkedAtMs = new Map<number, number>();
   readonly #version: string;
   readonly #startedMs: number;
@@ -113,13 +105,18 @@ export class ClusterReporter {
     this.#clusterId = clusterId;
   }
 
+  /** Returns the length of {@link nodes}, without building them. */
+  nodeCount(): number {
+    const { self, memberList } = this.#cluster.membership;
+    return memberList.members.reduce((count, { id }) => (id === self.id ? count : count + 1), 1);
+  }
+
   /** Returns all known nodes, including this one, ordered by ID. */
-  nodes(): readonly NodeDetail[] {
+  nodes(shards: readonly ShardDetail[] = this.shards()): readonly NodeDetail[] {
     const { node, membership, transport } = this.#cluster;
     const { replica } = node.system;
     const { self, memberList } = membership;
     const voters = new Set([...replica.conf.voters, ...replica.conf.votersOutgoing]);
-    const shards = this.shards();
     const compared = comparableShards(shards);
     const { lastIndex } = combinedProgress(compared);
     const lagShards = shards.filter(
@@ -142,7 +139,7 @@ export class ClusterReporter {
       const { version, freeBytes, downMs } = isSelf ? this.#ownState() : this.#peerState(id);
       return {
         id,
-        name: nodeName(this.#clusterId, id),
+        name: this.#nodeNames.getOrInsertComputed(id, () => nodeName(this.#clusterId, id)),
         host: member.host,
         port: clientPort,
         httpPort,
@@ -223,10 +220,12 @@ export class ClusterReporter {
    */
   shards(): readonly ShardDetail[] {
     const { shards, remoteShards, router } = this.#cluster.node;
+    if (remoteShards.byId.size === 0 && router.map.only !== null) return this.localShards();
     // Slots may have migrated to a shard that the local copy of the plan does not list yet.
     const ids = new Set([...remoteShards.byId.keys(), ...router.map.owners]);
     for (const id of this.#unsplitTargets()) ids.delete(id);
     const remote = [...ids].filter((id) => !shards.has(id)).map((id) => this.#remoteDetail(id));
+    if (remote.length === 0) return this.localShards();
     return [...this.localShards(), ...remote].toSorted((left, right) => left.number - right.number);
   }
 
@@ -324,8 +323,10 @@ export class ClusterReporter {
   }
 
   #local(): readonly Shard[] {
+    const { shards, system, router } = this.#cluster.node;
+    if (shards.size === 1 && router.map.only === system) return [system];
     const unsplit = this.#unsplitTargets();
-    return byId([...this.#cluster.node.shards.values()].filter(({ id }) => !unsplit.has(id)));
+    return byId([...shards.values()].filter(({ id }) => !unsplit.has(id)));
   }
 
   /** Reports omit these shards, which would otherwise appear to be down. */
@@ -355,24 +356,24 @@ export class ClusterReporter {
 
   #localDetail(shard: Shard): ShardDetail {
     const { replica } = shard;
-    const { state, leaseExpiry } = replica;
+    const { conf, state, leaseExpiry } = replica;
     const leaseMs = leaseExpiry.untilMs - this.#nowMs;
-    const durable = new Map([[replica.nodeId, replica.log.persistedIndex]]);
-    for (const id of replica.isLeader ? replica.members() : []) {
+    const durable = new Map<number, number>().set(replica.nodeId, replica.log.persistedIndex);
+    const members = this.#confNodes.getOrInsertComputed(conf, () => sorted(replica.members()));
+    for (const id of replica.isLeader ? members : []) {
       if (id !== replica.nodeId) durable.set(id, replica.progressOf(id)?.match ?? 0);
     }
-    return Object.assign(this.#placementOf(shard.id, replica.leader, replica.members()), {
-      role: roleIn(shard),
-      term: replica.term,
-      lastIndex: replica.lastIndex,
-      commitIndex: replica.commitIndex,
-      appliedIndex: state.appliedIndex,
-      snapshotIndex: shard.snapshots.index,
-      retriedWriteBytes: state.sessions.bytes,
-      leaseMs: Number.isFinite(leaseMs) ? Math.max(0, leaseMs) : 0,
-      durable,
-      voterCount: replica.conf.voters.length,
-    });
+    const detail = this.#detailOf(shard.id, replica.leader, members, durable);
+    detail.role = roleIn(shard);
+    detail.term = replica.term;
+    detail.lastIndex = replica.lastIndex;
+    detail.commitIndex = replica.commitIndex;
+    detail.appliedIndex = state.appliedIndex;
+    detail.snapshotIndex = shard.snapshots.index;
+    detail.retriedWriteBytes = state.sessions.bytes;
+    detail.leaseMs = Number.isFinite(leaseMs) ? Math.max(0, leaseMs) : 0;
+    detail.voterCount = conf.voters.length;
+    return detail;
   }
 
   #remoteDetail(number: number): ShardDetail {
@@ -383,18 +384,20 @@ export class ClusterReporter {
     const nodes = status
       ? [...status.voters, ...status.learners]
       : (planned?.nodes ?? planned?.voters);
-    const placement = this.#placementOf(number, remote?.leaderAt(this.#nowMs) ?? 0, nodes ?? []);
-    const term = status?.term ?? 0;
-    const voterCount = status?.voters.length ?? 0;
-    return { ...placement, role: "follower", ...NO_PROGRESS, term, voterCount, durable: new Map() };
+    const leader = remote?.leaderAt(this.#nowMs) ?? 0;
+    const detail = this.#detailOf(number, leader, sorted(nodes), new Map());
+    detail.term = status?.term ?? 0;
+    detail.voterCount = status?.voters.length ?? 0;
+    return detail;
   }
 
-  /** Returns the identity, slots, leader and nodes of a shard. */
-  #placementOf(
+  /** Returns the identity, slots, leader and nodes of a shard. The caller adds its progress. */
+  #detailOf(
     number: number,
     leader: number,
-    nodes: Iterable<number>,
-  ): Omit<ShardReport, "role" | keyof LogProgress> {
+    nodes: readonly number[],
+    durable: ShardDetail["durable"],
+  ): { -readonly [Name in keyof ShardDetail]: ShardDetail[Name] } {
     const id = this.#shardIds.get(number) ?? nodeName(`shard of ${this.#clusterId}`, number);
     this.#shardIds.set(number, id);
     const slots = this.#slotsOf(number);
@@ -405,7 +408,17 @@ export class ClusterReporter {
       lastSlot: slots.at(-1)?.[1] ?? -1,
       slots,
       leader: leader === 0 ? null : leader,
-      nodes: [...new Set(nodes)].toSorted((left, right) => left - right),
+      nodes,
+      role: "follower",
+      term: 0,
+      lastIndex: 0,
+      commitIndex: 0,
+      appliedIndex: 0,
+      snapshotIndex: 0,
+      retriedWriteBytes: 0,
+      leaseMs: 0,
+      durable,
+      voterCount: 0,
     };
   }
 
@@ -422,6 +435,10 @@ export class ClusterReporter {
     }
     return slots;
   }
+}
+
+function sorted(ids: Iterable<number> = []): number[] {
+  return [...new Set(ids)].toSorted((left, right) => left - right);
 }
 
 function byId<T extends { readonly id: number }>(all: readonly T[]): T[] {

@@ -7,14 +7,6 @@ import type { CacheStats } from "../../storage/disk/leaf-residency.ts";
 import { CumulativeCounts } from "./cumulative-counts.ts";
 import type { KeyspaceView, SnapshotView, ValuesView } from "../node-view.ts";
 
-type SizeName =
-  | "reservedBytes"
-  | "untouchedBytes"
-  | "liveBytes"
-  | "deadBytes"
-  | "heldBytes"
-  | "tokenBytes";
-
 /** The counters that only increase until they are reset. */
 const COUNTERS = [
   "expiredKeys",
@@ -55,28 +47,41 @@ export class DataStats {
   }
 
   keyspace(): KeyspaceView {
-    const keyspaces = [...this.#shards.values()].map(({ replica }) => replica.keyspace);
-    const sumOf = (of: (keyspace: (typeof keyspaces)[number]) => number): number =>
-      keyspaces.reduce((sum, keyspace) => sum + of(keyspace), 0);
-    const stats = keyspaces.map((keyspace) => keyspace.stats());
-    const bytesOf = (name: SizeName): number => stats.reduce((sum, each) => sum + each[name], 0);
-    const { snapshots: _, ...counts } = this.#counts.sum(this.#shards.values());
-    const databases = Array.from({ length: DATABASE_COUNT }, (_each, database) => ({
-      keys: sumOf((keyspace) => keyspace.size(database)),
-      expires: sumOf((keyspace) => keyspace.sizeWithExpiry(database)),
-      averageTtlMs: 0,
-    }));
-    this.#addRemoteKeys(databases);
-    return {
+    const databases: { keys: number; expires: number; averageTtlMs: number }[] = [];
+    while (databases.length < DATABASE_COUNT)
+      databases.push({ keys: 0, expires: 0, averageTtlMs: 0 });
+    const { expiredKeys, expiredFields, evictedKeys, hits, misses } = this.#counts.sum(
+      this.#shards.values(),
+    );
+    const view = {
       databases,
-      reservedBytes: bytesOf("reservedBytes"),
-      untouchedBytes: bytesOf("untouchedBytes"),
-      liveBytes: bytesOf("liveBytes") - bytesOf("tokenBytes"),
-      deadBytes: bytesOf("deadBytes"),
-      heldBytes: bytesOf("heldBytes"),
-      tokenBytes: bytesOf("tokenBytes"),
-      ...counts,
+      reservedBytes: 0,
+      untouchedBytes: 0,
+      liveBytes: 0,
+      deadBytes: 0,
+      heldBytes: 0,
+      tokenBytes: 0,
+      expiredKeys,
+      expiredFields,
+      evictedKeys,
+      hits,
+      misses,
     };
+    for (const { replica } of this.#shards.values()) {
+      const stats = replica.keyspace.stats();
+      view.reservedBytes += stats.reservedBytes;
+      view.untouchedBytes += stats.untouchedBytes;
+      view.liveBytes += stats.liveBytes - stats.tokenBytes;
+      view.deadBytes += stats.deadBytes;
+      view.heldBytes += stats.heldBytes;
+      view.tokenBytes += stats.tokenBytes;
+      databases.forEach((sum, database) => {
+        sum.keys += replica.keyspace.size(database);
+        sum.expires += replica.keyspace.sizeWithExpiry(database);
+      });
+    }
+    this.#addRemoteKeys(databases);
+    return view;
   }
 
   /**
@@ -99,23 +104,24 @@ export class DataStats {
    * whether all succeeded.
    */
   snapshots(): SnapshotView {
-    const views = [...this.#shards.values()].map(({ snapshots }) =>
-      snapshots.view(this.#startedAtMs),
-    );
-    const newestMs = Math.max(...views.map(({ lastAtMs }) => lastAtMs));
-    const durations = views.map(({ lastDurationMs }) => lastDurationMs).filter((ms) => ms >= 0);
-    return {
-      running: this.#saves > 0 || views.some(({ running }) => running),
-      isRequested: this.#saves > 0,
-      runningMs: Math.max(...views.map(({ runningMs }) => runningMs)),
-      // Clients poll this time to detect the end of a save, so it must not change until all shards
-      // are saved.
-      lastAtMs: this.#saves > 0 ? this.#savedBeforeMs : newestMs,
-      lastOk: views.every(({ lastOk }) => lastOk),
-      lastDurationMs: durations.length === 0 ? -1 : durations.reduce((sum, ms) => sum + ms, 0),
-      lastBytes: views.reduce((sum, { lastBytes }) => sum + lastBytes, 0),
-      count: this.#counts.sum(this.#shards.values()).snapshots,
-    };
+    const isRequested = this.#saves > 0;
+    let [running, lastOk] = [isRequested, true];
+    let [runningMs, lastAtMs, lastDurationMs, lastBytes] = [0, 0, -1, 0];
+    for (const { snapshots } of this.#shards.values()) {
+      const view = snapshots.view(this.#startedAtMs);
+      running ||= view.running;
+      runningMs = Math.max(runningMs, view.runningMs);
+      lastAtMs = Math.max(lastAtMs, view.lastAtMs);
+      lastOk &&= view.lastOk;
+      if (view.lastDurationMs >= 0)
+        lastDurationMs = Math.max(0, lastDurationMs) + view.lastDurationMs;
+      lastBytes += view.lastBytes;
+    }
+    // Clients poll this time to detect the end of a save, so it must not change until all shards
+    // are saved.
+    if (isRequested) lastAtMs = this.#savedBeforeMs;
+    const count = this.#counts.sum(this.#shards.values()).snapshots;
+    return { running, isRequested, runningMs, lastAtMs, lastOk, lastDurationMs, lastBytes, count };
   }
 
   /** Returns the number of applied entries, over all shards, that no snapshot covers. */

@@ -43,6 +43,7 @@ export function slotCount({ slots }: Pick<ShardReport, "slots">): number {
  * node leads.
  */
 export function combinedProgress(shards: readonly ShardDetail[]): ReplicaProgress {
+  if (shards.length === 1) return shards[0]!;
   const add = (name: keyof ReplicaProgress): number =>
     shards.reduce((sum, each) => sum + each[name], 0);
   return {

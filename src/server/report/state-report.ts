@@ -17,6 +17,7 @@ import type { RespServer } from "../core/resp-server.ts";
 import type { TrafficRates } from "../core/cron.ts";
 import { peerTlsOf } from "../join-command.ts";
 import { backupReports } from "./backup-report.ts";
+import type { NodeDetail } from "./cluster-report.ts";
 import type { Session } from "../core/session.ts";
 import { mayReadAllBy } from "../core/admission.ts";
 import { reportWithoutKey } from "./hidden-keys.ts";
@@ -66,19 +67,15 @@ export function nodeStatus(server: RespServer): NodeStatus {
   const { node, backend } = server;
   const { identity, report } = node;
   const [nodes, shards, certificates] = [report.nodes(), report.shards(), node.certificates()];
-  const { retriedWriteBytes: _a, leaseMs: _b, ...progress } = report.progress();
-  const mayVote = nodes.filter(({ isReplica }) => !isReplica);
+  const { term, lastIndex, commitIndex, appliedIndex, snapshotIndex } = report.progress();
   const room = node.diskSpace();
   const expirations = certificates.map(({ endsAtMs }) => endsAtMs);
   const values = node.values();
   return {
     nodeId: identity.nodeId,
     role: report.role(),
-    leaderId: nodes.find(({ isLeader }) => isLeader)?.id ?? 0,
-    voters: nodes.filter(({ isVoter }) => isVoter).length,
-    members: nodes.length,
-    hosts: new Set(mayVote.map(({ id, hostLabel }) => hostLabel || id)).size,
-    ...progress,
+    ...memberCounts(nodes),
+    ...{ term, lastIndex, commitIndex, appliedIndex, snapshotIndex },
     clusterId: identity.clusterId,
     version: identity.version,
     usedBytes: allocatedBytes(node),
@@ -122,6 +119,19 @@ export function nodeStatus(server: RespServer): NodeStatus {
   };
 }
 
+/** Returns the leader, and the numbers of voters, members and hosts that can vote. */
+export function memberCounts(
+  nodes: readonly NodeDetail[],
+): Pick<NodeStatus, "leaderId" | "voters" | "members" | "hosts"> {
+  const mayVote = nodes.filter(({ isReplica }) => !isReplica);
+  return {
+    leaderId: nodes.find(({ isLeader }) => isLeader)?.id ?? 0,
+    voters: nodes.filter(({ isVoter }) => isVoter).length,
+    members: nodes.length,
+    hosts: new Set(mayVote.map(({ id, hostLabel }) => hostLabel || id)).size,
+  };
+}
+
 function distributionReport({ sharding }: NodeView): DistributionReport {
   const { movesFromMs: _a, drained: _b, shards, ...rest } = sharding.state();
   const { unshardedReason, crossShard } = sharding;
@@ -147,9 +157,9 @@ function distributionReport({ sharding }: NodeView): DistributionReport {
  * of the keyspace. Excludes the untouched ends of keyspace segments, which use no physical memory
  * yet.
  */
-export function allocatedBytes(node: NodeView): number {
+export function allocatedBytes(node: NodeView, keyspace: KeyspaceView = node.keyspace()): number {
   const { heapTotalBytes, externalBytes } = node.process();
-  return heapTotalBytes + externalBytes - node.keyspace().untouchedBytes;
+  return heapTotalBytes + externalBytes - keyspace.untouchedBytes;
 }
 
 function keyCount({ databases }: KeyspaceView): number {

@@ -220,6 +220,10 @@ export class FakeNode implements NodeView, ClusterReports {
     return { sickness: "", stalledShards: [] };
   }
 
+  nodeCount(): number {
+    return this.nodes().length;
+  }
+
   localKeyCount(): number {
     return [...this.keyCounts.values()].reduce((sum, count) => sum + count, 0);
   }

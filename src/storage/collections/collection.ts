@@ -17,12 +17,12 @@ import {
   writeRoot,
   writeRootAt,
 } from "./tree-roots.ts";
-import { removeRange } from "./remove-range.ts";
+import { removeRange, removeWhere } from "./remove-range.ts";
 import { spliceValue } from "./splice.ts";
 import type { SearchKey } from "./search-key.ts";
 import type { StoredDatabase } from "../tables/database.ts";
 import type { RecordStore } from "../record-store.ts";
-import { TreeEditor } from "./tree-editor.ts";
+import { type NewEntries, TreeEditor } from "./tree-editor.ts";
 
 /** A collection whose entries exceed this size is converted to a tree. */
 export const PACKED_BYTES_MAX = 1024;
@@ -215,20 +215,14 @@ export class CollectionCursor {
   /** Moves to the previous entry. At the first entry, stays there and returns false. */
   previous(): boolean {
     if (this.isTree) return this.tree.previous();
-    const { entries } = this;
-    if (entries.at === entries.from) return false;
-    return entries.readNth(entries.countBefore(entries.at) - 1);
+    if (this.entries.at === this.entries.from) return false;
+    this.entries.retreat();
+    return true;
   }
 
   /** The number of entries before the cursor. */
   get index(): number {
-    if (this.isTree) return this.tree.index;
-    const { entries } = this;
-    const { at } = entries;
-    const index = entries.countBefore(at);
-    if (at < entries.to) entries.read(at);
-    else entries.at = at;
-    return index;
+    return this.isTree ? this.tree.index : this.entries.index;
   }
 
   /**
@@ -257,10 +251,7 @@ export class CollectionCursor {
   resizeValue(flag: number, valueLength: number): void {
     const { entries } = this;
     const growth = valueLength - entries.valueLength;
-    if (growth === 0 && flag === entries.flag) {
-      this.#makeEntryWritable();
-      return;
-    }
+    if (growth === 0 && flag === entries.flag) return this.#makeEntryWritable();
     if (!this.isTree && growth > 0 && this.#packedBytes + growth > PACKED_BYTES_MAX)
       this.#convertToTree();
     if (this.isTree) {
@@ -339,10 +330,10 @@ export class CollectionCursor {
     entries.write(position, target, 0, 0);
   }
 
-  /** Removes the current entry. The cursor is then at the next entry or at the end. */
-  remove(): void {
+  /** Removes entries like `TreeEditor.remove`, and moves to the next entry or to the end. */
+  remove(count = 1): void {
     if (this.isTree) {
-      this.tree.remove();
+      this.tree.remove(count);
       this.#storeTree();
       if (this.count === 0) this.#onTreeEmptied();
       else this.tree.skipLeafEnd();
@@ -350,13 +341,10 @@ export class CollectionCursor {
     }
     const { entries } = this;
     const distance = entries.at - entries.from;
-    if (this.count === 1 && !this.kind.allowsEmpty) {
-      this.removeKey();
-      return;
-    }
+    if (this.count === count && !this.kind.allowsEmpty) return this.removeKey();
     this.#splice(distance, entries.next - entries.at, 0);
     this.#openPacked(distance);
-    this.#storeCount(this.count - 1);
+    this.#storeCount(this.count - count);
     if (!entries.isAtEnd) entries.read(entries.at);
   }
 
@@ -369,16 +357,23 @@ export class CollectionCursor {
       this.#storeTree();
     }
     this.seekIndex(index);
-    for (let left = count - together; left > 0; left--) this.remove();
+    this.entries.span(count - together);
+    this.remove(count - together);
+  }
+
+  /** Removes the entries of the primary tree that pass a test. This invalidates the cursor. */
+  removeWhere(test: () => boolean): void {
+    removeWhere(this.tree, test);
+    if (this.tree.count < this.count) this.#storeTree();
+    if (this.count === 0) this.#onTreeEmptied();
   }
 
   /** Creates a record without entries for a missing key. */
   createEmpty(): void {
     const { store } = this;
-    const old = this.#locate();
     this.ref = store.createRecord(
       this.db,
-      old,
+      this.#locate(),
       this.keyBytes,
       this.keyView,
       this.keyOffset,
@@ -414,40 +409,23 @@ export class CollectionCursor {
     this.#storeCount(0);
   }
 
-  /** Replaces the record with one that has the same value and an additional flag. */
-  addFlag(flag: number): void {
-    const { arena } = this.store;
-    const ref = this.#locate();
-    const made = this.store.recreateRecord(
-      this.db,
-      ref,
-      arena.valueLength(ref),
-      arena.expireAt(ref),
-      flag,
-    );
-    arena.copyValue(ref, made);
+  /** Replaces the record with one that has an additional flag, and `growth` bytes for a root. */
+  addFlag(flag: number, growth = 0): void {
+    const { db, store } = this;
+    const [{ arena }, ref] = [store, this.#locate()];
+    const length = arena.valueLength(ref);
+    const made = store.recreateRecord(db, ref, length + growth, arena.expireAt(ref), flag);
+    arena.copyPart(ref, arena.valueOffset(ref), made, arena.valueOffset(made), length);
+    if (growth > 0) setRoot(arena, made, lastRootOf(arena.kindOf(made)), 0);
     this.openRecord(made);
   }
 
   /** Replaces the record with one that supports expiring elements. This invalidates the cursor. */
   enableExpiry(): void {
     if (this.ref === 0) this.createEmpty();
-    const { arena } = this.store;
-    const ref = this.#locate();
     const { type } = this.kind;
     const timed = type | FLAG_EXPIRING_ELEMENTS;
-    const length = arena.valueLength(ref);
-    const growth = this.isTree ? rootBytesOf(timed) - rootBytesOf(type) : 0;
-    const made = this.store.recreateRecord(
-      this.db,
-      ref,
-      length + growth,
-      arena.expireAt(ref),
-      timed,
-    );
-    arena.copyPart(ref, arena.valueOffset(ref), made, arena.valueOffset(made), length);
-    if (growth > 0) setRoot(arena, made, lastRootOf(timed), 0);
-    this.openRecord(made);
+    this.addFlag(timed, this.isTree ? rootBytesOf(timed) - rootBytesOf(type) : 0);
   }
 
   /**
@@ -516,10 +494,7 @@ export class CollectionCursor {
 
   /** Handles the removal of the last entry from a tree. */
   #onTreeEmptied(): void {
-    if (!this.kind.allowsEmpty) {
-      this.removeKey();
-      return;
-    }
+    if (!this.kind.allowsEmpty) return this.removeKey();
     // The tree consists of one empty leaf.
     this.store.nodes.release(this.tree.root);
     this.#splice(0, rootBytesOf(this.store.arena.kindOf(this.ref)), 0);
@@ -533,12 +508,12 @@ export class CollectionCursor {
     const { entries, store, tree } = this;
     const { count, index } = this;
     const { bytes, from, to } = entries;
-    const packed = new EntryCursor(this.kind.format);
+    const [run, packed] = [bytes.subarray(0, to), new EntryCursor(this.kind.format)];
     packed.setRun(bytes, entries.view, from, to);
     tree.begin();
     tree.isPaged = false;
     tree.isInsertionOrdered = this.kind.isInsertionOrdered;
-    for (let at = from; at < to; at = packed.next) {
+    for (let at = from; (at = tree.appendMany(run, at)) < to; at = packed.next) {
       packed.read(at);
       tree.append(bytes, at, packed.next - at);
     }
@@ -557,6 +532,37 @@ export class CollectionCursor {
     else tree.end();
   }
 
+  /** Creates a missing key with all its entries. If they need a tree, `onTree` is called first. */
+  build(source: NewEntries, onTree?: () => void): void {
+    invariant(this.ref === 0, "only a missing key is built");
+    let size = 0;
+    for (let rank = 0; rank < source.count && size <= PACKED_BYTES_MAX; rank++)
+      size += source.sizeOf(rank);
+    this.createEmpty();
+    if (size > PACKED_BYTES_MAX) {
+      this.#convertToTree();
+      onTree?.();
+      this.tree.build(source);
+      return this.#storeTree();
+    }
+    this.#splice(0, 0, size);
+    this.#openPacked(0);
+    for (let rank = 0, at = this.entries.from; rank < source.count; rank++, at = this.entries.next)
+      source.write(rank, at);
+    this.#storeCount(source.count);
+  }
+
+  /** Like `build`, for encoded entries. */
+  load(run: Uint8Array, count: number): void {
+    this.createEmpty();
+    if (count === 0) return;
+    this.#splice(0, 0, run.length);
+    this.#openPacked(0);
+    this.entries.bytes.set(run, this.entries.from);
+    this.#storeCount(count);
+    if (run.length > PACKED_BYTES_MAX) this.#convertToTree();
+  }
+
   /** Sorts the entries of a tree by key. This invalidates the cursor. */
   sort(): void {
     const { store, tree } = this;
@@ -569,9 +575,7 @@ export class CollectionCursor {
     this.#storeTree();
   }
 
-  /**
-   * Attaches a loaded tree to a record that has space for its root. Returns the number of entries.
-   */
+  /** Attaches a loaded tree to a record that has space for its root. Returns the entry count. */
   endLoad(ref: Ref): number {
     this.ref = ref;
     this.isTree = true;

@@ -42,17 +42,9 @@ export class ElementExpiries extends TreeEditor {
 
   /** Returns the earliest expiration time of any element of a value, or `NEVER`. */
   earliest(ref: Ref): number {
-    if (this.arena.isTree(ref)) {
-      this.openOf(ref);
-      return this.count === 0 ? NEVER : this.#firstTimeOfLeaf(false);
-    }
-    let earliest = NEVER;
-    const packed = this.#openPacked(ref);
-    for (let at = packed.from; at < packed.to; at = packed.next) {
-      packed.read(at);
-      if (packed.flag === 1) earliest = Math.min(earliest, packed.view.getFloat64(packed.valueAt));
-    }
-    return earliest;
+    if (!this.arena.isTree(ref)) return this.earliestAfter(ref, -Infinity);
+    this.openOf(ref);
+    return this.count === 0 ? NEVER : this.#firstTimeOfLeaf(false);
   }
 
   /** Like {@link earliest}, for the elements that have not expired at `nowMs`. */

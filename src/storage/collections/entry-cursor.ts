@@ -63,6 +63,15 @@ export class EntryCursor {
   next = 0;
   /** The result of `prefetch`, which is stored only so that V8 does not remove the loads. */
   prefetched = 0;
+  /** The starts of the entries up to the one to which `retreat` moved, and its index. */
+  readonly #starts: number[] = [];
+  #startIndex = 0;
+  /** The end of the run when `#starts` was filled, or -1 if the run has been changed since. */
+  #startsTo = -1;
+  /** The entries that the last search skipped: their count, their end, and the run's end or -1. */
+  #skippedCount = 0;
+  #skippedEnd = 0;
+  #skippedTo = -1;
   readonly #hasKeys: boolean;
   readonly #hasValues: boolean;
 
@@ -79,6 +88,7 @@ export class EntryCursor {
     this.from = from;
     this.to = to;
     this.at = from;
+    this.#startsTo = this.#skippedTo = -1;
   }
 
   get isAtEnd(): boolean {
@@ -110,7 +120,7 @@ export class EntryCursor {
         cursor += varintBytes(keyLength) - 1;
       }
       this.flag = keyLength & 1;
-      keyLength = Math.floor(keyLength / 2);
+      keyLength >>>= 1;
     }
     if (this.#hasValues) {
       valueLength = bytes[cursor++]!;
@@ -139,6 +149,20 @@ export class EntryCursor {
     return true;
   }
 
+  /** Moves to the previous entry, which must exist. Consecutive calls read the run only once. */
+  retreat(): void {
+    const { at: end, to } = this;
+    const starts = this.#starts;
+    let index = this.#startIndex;
+    if (this.#startsTo !== to || starts[index] !== end) {
+      index = 0;
+      for (let at = this.from; at < end; at = this.#endOfEntry(at)) starts[index++] = at;
+      this.#startsTo = to;
+    }
+    this.#startIndex = index - 1;
+    this.read(starts[index - 1]!);
+  }
+
   /** Moves to the entry with an index. If there is none, moves to the end and returns false. */
   readNth(number: number): boolean {
     const { to } = this;
@@ -152,10 +176,22 @@ export class EntryCursor {
     return false;
   }
 
-  /** Counts the entries of the run before an offset. */
-  countBefore(end: number): number {
-    let count = 0;
-    for (let at = this.from; at < end; at = this.#endOfEntry(at)) count++;
+  /** Moves `next` to the end of `count` entries, of which the current one is the first. */
+  span(count: number): void {
+    const { at } = this;
+    for (let left = count; left > 1; left--) this.next = this.#endOfEntry(this.next);
+    this.at = at;
+  }
+
+  /** The number of entries of the run before the cursor. */
+  get index(): number {
+    const end = this.at;
+    const isKnown = this.#skippedTo === this.to && this.#skippedEnd <= end;
+    let count = isKnown ? this.#skippedCount : 0;
+    for (let at = isKnown ? this.#skippedEnd : this.from; at < end; at = this.#endOfEntry(at))
+      count++;
+    if (end < this.to) this.read(end);
+    else this.at = end;
     return count;
   }
 
@@ -179,12 +215,7 @@ export class EntryCursor {
    * Returns whether the keys are equal.
    */
   search(target: SearchKey): boolean {
-    switch (target.prefixBytes) {
-      case 4:
-        return this.#search4(target);
-      default:
-        return this.#searchAny(target);
-    }
+    return target.prefixBytes === 4 ? this.searchFrom(this.from, target) : this.#searchAny(target);
   }
 
   /**
@@ -211,10 +242,11 @@ export class EntryCursor {
     return false;
   }
 
-  #search4(target: SearchKey): boolean {
+  /** Like `search` with a one-word key prefix, but starts at the entry at an offset. */
+  searchFrom(from: number, target: SearchKey): boolean {
     const { view, to } = this;
     const word = target.word0;
-    for (let at = this.#skipBefore(word); at < to; at = this.next) {
+    for (let at = this.#skipBefore(from, word); at < to; at = this.next) {
       this.read(at);
       const own = view.getInt32(this.keyAt) ^ ORDER_BIT;
       if (own < word) continue;
@@ -230,10 +262,10 @@ export class EntryCursor {
    * Returns the offset at which to start searching for a key that begins with `word`. It skips
    * lesser entries, but stops at the first entry that has a multi-byte length.
    */
-  #skipBefore(word: number): number {
+  #skipBefore(from: number, word: number): number {
     const { bytes, view, to } = this;
     const lengths = this.#hasValues ? 2 : 1;
-    let at = this.from;
+    let at = from;
     while (at < to) {
       const keyLength = bytes[at]!;
       const valueLength = lengths === 2 ? bytes[at + 1]! : (keyLength & 1) * EXPIRY_BYTES;
@@ -244,8 +276,28 @@ export class EntryCursor {
     return at;
   }
 
+  /** Like `#skipBefore`, for the first eight bytes of a key without a prefix. */
+  #skipBeforeBytes(target: SearchKey): number {
+    const { bytes, view, to } = this;
+    const { word0, word1 } = target;
+    let [at, count] = [this.from, 0];
+    for (const last = this.#hasValues ? to - 10 : -1; at <= last; count++) {
+      const [length, valueLength] = [bytes[at]! >>> 1, bytes[at + 1]!];
+      if (((length * 2) | valueLength) >= CONTINUES) break;
+      const own = paddedWord(view, at + 2, length);
+      if (own > word0 || (own === word0 && paddedWord(view, at + 6, length - 4) >= word1)) break;
+      at += 2 + length + valueLength;
+    }
+    this.#skippedCount = count;
+    this.#skippedTo = to;
+    return (this.#skippedEnd = at);
+  }
+
   #searchAny(target: SearchKey): boolean {
-    const from = target.prefixBytes > 0 ? this.#skipBefore(target.word0) : this.from;
+    const from =
+      target.prefixBytes > 0
+        ? this.#skipBefore(this.from, target.word0)
+        : this.#skipBeforeBytes(target);
     for (let at = from; at < this.to; at = this.next) {
       this.read(at);
       const order = this.compare(target);
@@ -311,6 +363,7 @@ export class EntryCursor {
    */
   write(at: number, target: SearchKey | null, flag: number, valueLength: number): void {
     const { bytes, view } = this;
+    this.#startsTo = this.#skippedTo = -1;
     let cursor = at;
     if (target !== null) {
       const { prefixBytes } = target;
@@ -328,6 +381,7 @@ export class EntryCursor {
 
   /** Rewrites the lengths of the entry at `at`. Its key must already be at the matching offset. */
   rewriteLengths(at: number, keyLength: number, flag: number, valueLength: number): void {
+    this.#startsTo = this.#skippedTo = -1;
     let cursor = at;
     if (this.#hasKeys) cursor = writeVarint(this.bytes, cursor, keyLength * 2 + flag);
     if (this.#hasValues) cursor = writeVarint(this.bytes, cursor, valueLength);
@@ -364,6 +418,11 @@ export function encodedSize(
   return at - from + size;
 }
 
+/** Like `leadingWord`, but without a loop, because four bytes may be read. */
+function paddedWord(view: DataView, at: number, length: number): number {
+  return (view.getInt32(at) & (length >= 4 ? -1 : ~(-1 >>> (Math.max(length, 0) * 8)))) ^ ORDER_BIT;
+}
+
 /** Reads a multi-byte varint, given its first byte and the offset of its second byte. */
 function readLongVarint(bytes: Uint8Array, from: number, first: number): number {
   let length = first & 0x7f;
@@ -379,7 +438,7 @@ function readLongVarint(bytes: Uint8Array, from: number, first: number): number 
 }
 
 /** Writes a varint, and returns the offset after it. */
-function writeVarint(bytes: Uint8Array, at: number, length: number): number {
+export function writeVarint(bytes: Uint8Array, at: number, length: number): number {
   let cursor = at;
   let rest = length;
   while (rest >= CONTINUES) {

@@ -5,6 +5,8 @@ import { relinkFields } from "../expiry/expiry-links.ts";
 import type { RecordStore } from "../record-store.ts";
 import type { CollectionKind, SecondaryTrees } from "./collection.ts";
 import { EXPIRY_BYTES } from "./entry-cursor.ts";
+import { byHash } from "./name-order.ts";
+import { SWEPT_FRACTION_MIN } from "./remove-range.ts";
 import { SearchKey } from "./search-key.ts";
 import { hasValidExpiry, ElementExpiries } from "./element-expiries.ts";
 import { TypedCollection } from "./typed-collection.ts";
@@ -13,6 +15,8 @@ import type { Tree } from "./tree.ts";
 
 /** About this many entries can be scanned in the time of one lookup. */
 const ENTRIES_PER_SEEK = 32;
+/** Fewer names than this are not worth sorting. */
+const SWEPT_COUNT_MIN = 64;
 
 /**
  * A collection of named elements that can have expiration times. `find` does not find an expired
@@ -53,6 +57,48 @@ export abstract class ExpiringCollection extends TypedCollection implements Seco
     const { isTree, tree } = this.collection;
     if (isTree && tree.isPaged)
       this.store.nodes.source!.expectNames(this.nameTree, names, from, step);
+  }
+
+  /**
+   * Prepares `build` for every `step`-th name from `from` on. Returns false if a name is repeated,
+   * and with the disk engine, whose pages and charged memory depend on how leaves are filled.
+   */
+  sortNames(names: NameList, from: number, step: number): boolean {
+    if (this.store.residency !== null) return false;
+    [byHash.names, byHash.from, byHash.step] = [names, from, step];
+    return byHash.sort((place) => {
+      const index = from + place * step;
+      return this.store.hashOf(names.view, names.offset(index), names.length(index));
+    });
+  }
+
+  /**
+   * Removes the elements with the names from `from` on in one pass, and returns their number.
+   * Returns -1 without a change if the caller must remove them one by one.
+   */
+  removeNames(names: NameList, from: number): number {
+    const { count, isTree, tree } = this.collection;
+    const isMany = names.count - from >= Math.max(SWEPT_COUNT_MIN, count * SWEPT_FRACTION_MIN);
+    if (!isMany || !isTree || tree.isInsertionOrdered || this.isExpiryEnabled) return -1;
+    if (!this.sortNames(names, from, 1)) return -1;
+    this.removeSortedNames();
+    byHash.release();
+    return count - this.count;
+  }
+
+  protected removeSortedNames(): void {
+    const find = byHash.finderOf(this.entries, this.#due);
+    this.collection.removeWhere(() => find() >= 0);
+  }
+
+  /**
+   * The tree of names, for merging a set or sorted set with others. Null if there is none, if
+   * elements are hidden or may be on disk, and in a dry run, which measures the usual order.
+   */
+  get treeToMerge(): Tree | null {
+    const { nodes, residency } = this.store;
+    const isPlain = this.hidden === 0 && residency === null && nodes.observer === null;
+    return isPlain && this.collection.isTree ? this.nameTree : null;
   }
 
   /** The tree that is ordered by the hashes of the names. */

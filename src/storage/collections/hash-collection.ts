@@ -12,6 +12,7 @@ import {
 import type { RecordStore } from "../record-store.ts";
 import type { CollectionKind } from "./collection.ts";
 import { EXPIRY_BYTES } from "./entry-cursor.ts";
+import { byHash } from "./name-order.ts";
 import { HashedCollection, NAME_HASH_BYTES } from "./hashed-collection.ts";
 import type { SearchKey } from "./search-key.ts";
 import { HASH_FORMAT } from "./element-expiries.ts";
@@ -155,6 +156,26 @@ export class HashCollection extends HashedCollection {
       this.seekKey(this.target);
     }
     return isNew;
+  }
+
+  /** Creates the missing key with the fields that `sortNames` has sorted. A value follows each. */
+  build(): void {
+    const [{ collection, entries }, { names, from, count }] = [this, byHash];
+    let isSmall = this.store.keepsFieldOrder && count <= SMALL_HASH_FIELDS_MAX;
+    for (let index = from; isSmall && index < names.count; index++)
+      isSmall = names.length(index) <= SMALL_HASH_BYTES_MAX;
+    const copyValue = (_place: number, index: number): void => {
+      const { bytes, view, valueAt: at, valueLength } = entries;
+      copyBytes(names.bytes, names.view, names.offset(index + 1), bytes, view, at, valueLength);
+    };
+    // Packed fields keep their order even if they are long.
+    byHash.isIgnored = this.store.keepsFieldOrder;
+    const source = byHash.entriesOf(entries, this.target, (at) => names.length(at + 1), copyValue);
+    collection.build(
+      source,
+      () => (byHash.isIgnored = collection.tree.isInsertionOrdered = isSmall),
+    );
+    byHash.release();
   }
 
   /** Returns whether the hash is still small enough to keep its fields in insertion order. */

@@ -28,7 +28,7 @@ export class HashedCollection extends ExpiringCollection {
   }
 
   /** The unsigned hash of the current element's name. */
-  protected get hash(): number {
+  get hash(): number {
     return this.entries.view.getUint32(this.entries.keyAt);
   }
 

@@ -5,7 +5,8 @@ import { Buffer } from "node:buffer";
 import { viewOf } from "../../base/bytes.ts";
 import { RecordType } from "../keyspace.ts";
 import type { RecordStore } from "../record-store.ts";
-import type { CollectionKind } from "./collection.ts";
+import { type CollectionKind, PACKED_BYTES_MAX } from "./collection.ts";
+import { encodedSize } from "./entry-cursor.ts";
 import { SearchKey } from "./search-key.ts";
 import { TypedCollection } from "./typed-collection.ts";
 
@@ -94,11 +95,32 @@ export class JsonCollection extends TypedCollection {
     write(this.entries.bytes as Buffer, this.entries.valueAt, value);
   }
 
-  /** Appends a key that is greater than all others, without a search. The map must not be empty. */
-  append(key: string, value: string): void {
+  /** Appends keys that are in order and greater than all others, a leaf at a time. */
+  appendAll(all: readonly (readonly [key: string, value: string])[]): void {
+    const { collection } = this;
+    let size = this.entryBytes;
+    for (const [key, value] of all) size += this.entries.entryBytes(key.length, value.length);
+    if (all.length < 3 || size <= PACKED_BYTES_MAX) {
+      for (const [key, value] of all) this.#append(key, value);
+      return;
+    }
+    // An entry of this size turns the collection into a tree while there is little to move.
+    if (!collection.isTree) this.#append(all[0]![0], "", PACKED_BYTES_MAX);
+    this.put(...all[0]!);
+    let text = "";
+    for (const [key, value] of all.slice(1, -1))
+      text += varintOf(2 * key.length) + varintOf(value.length) + key + value;
+    const [{ tree }, bytes] = [collection, Buffer.from(text, "latin1")];
+    for (let at = 0; (at = tree.appendMany(bytes, at)) < bytes.length; at += size)
+      tree.append(bytes, at, (size = encodedSize(JSON_KIND.format, bytes, at, bytes.length)));
+    // This also stores the tree in the record.
+    this.#append(...all.at(-1)!);
+  }
+
+  #append(key: string, value: string, length = value.length): void {
     this.#setTarget(key);
     this.collection.seekEnd();
-    this.collection.insertEntry(this.#target, 0, value.length);
+    this.collection.insertEntry(this.#target, 0, length);
     write(this.entries.bytes as Buffer, this.entries.valueAt, value);
   }
 
@@ -116,12 +138,18 @@ export class JsonCollection extends TypedCollection {
 
   #text(from: number, length: number): string {
     // The arena's memory consists of `Buffer` objects.
-    const bytes = this.entries.bytes as Buffer;
-    if (length > SHORT_TEXT) return bytes.toString("latin1", from, from + length);
+    const bytes = this.entries.bytes as Buffer & { latin1Slice(from: number, to: number): string };
+    // `toString` would first check its arguments, which takes as long as copying a piece.
+    if (length > SHORT_TEXT) return bytes.latin1Slice(from, from + length);
     let text = "";
     for (let at = from; at < from + length; at++) text += String.fromCharCode(bytes[at]!);
     return text;
   }
+}
+
+function varintOf(value: number): string {
+  if (value < 0x80) return String.fromCharCode(value);
+  return String.fromCharCode((value & 0x7f) | 0x80) + varintOf(value >>> 7);
 }
 
 function write(bytes: Buffer, offset: number, text: string): void {

@@ -3,6 +3,8 @@ import { copyBytes } from "../../base/bytes.ts";
 import { RecordType } from "../keyspace.ts";
 import type { RecordStore } from "../record-store.ts";
 import type { CollectionKind } from "./collection.ts";
+import type { EntryCursor } from "./entry-cursor.ts";
+import type { NameList } from "./tree-nodes.ts";
 import { TypedCollection } from "./typed-collection.ts";
 
 export const LIST_KIND: CollectionKind = {
@@ -27,6 +29,11 @@ export class ListCollection extends TypedCollection {
     return this.entries.valueLength;
   }
 
+  /** The cursor within the current leaf or packed value, for loops over many elements. */
+  get entryCursor(): EntryCursor {
+    return this.entries;
+  }
+
   /** Moves past the last element. */
   seekEnd(): void {
     this.collection.seekEnd();
@@ -36,6 +43,24 @@ export class ListCollection extends TypedCollection {
   insert(bytes: Uint8Array, view: DataView, offset: number, length: number): void {
     this.collection.insertEntry(null, 0, length);
     this.#fill(bytes, view, offset, length);
+  }
+
+  /** Appends the elements from `from` on. The memory engine writes a new list leaf by leaf. */
+  pushAll(elements: NameList, from: number): void {
+    const [{ collection, entries }, { bytes, view }] = [this, elements];
+    const count = elements.count - from;
+    if (count > 0 && collection.ref === 0 && this.store.residency === null) {
+      const sizeOf = (rank: number): number => entries.entryBytes(0, elements.length(from + rank));
+      const write = (rank: number, at: number): void => {
+        entries.write(at, null, 0, elements.length(from + rank));
+        this.#fill(bytes, view, elements.offset(from + rank), entries.valueLength);
+      };
+      return collection.build({ count, sizeOf, write });
+    }
+    for (let index = from; index < elements.count; index++) {
+      collection.seekEnd();
+      this.insert(bytes, view, elements.offset(index), elements.length(index));
+    }
   }
 
   /** Removes one or more existing elements from `index` on, without reading all of them. */

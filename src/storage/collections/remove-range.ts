@@ -4,6 +4,9 @@ import type { RecordStore } from "../record-store.ts";
 import type { TreeEditor } from "./tree-editor.ts";
 import { CHILD_COUNT } from "./tree-nodes.ts";
 
+/** `removeWhere` is faster than searches if at least this fraction of the entries is removed. */
+export const SWEPT_FRACTION_MIN = 0.125;
+
 /**
  * Removes `count` entries from `index` on. At least one must remain. This invalidates the cursor.
  */
@@ -18,10 +21,34 @@ export function removeRange(
     if (detachSubtree(store, tree, index, tree.count - end)) continue;
     tree.seekIndex(index);
     const inLeaf = tree.leafIndex + tree.nodes.count(tree.leaf) - index;
-    for (let left = Math.min(inLeaf, tree.count - end); left > 0; left--) {
+    const removed = Math.min(inLeaf, tree.count - end);
+    // The memory that the disk engine charges depends on the moments at which leaves are merged.
+    const step = store.residency === null ? removed : 1;
+    for (let left = removed; left > 0; left -= step) {
       tree.skipLeafEnd();
-      tree.remove();
+      if (step === inLeaf) tree.entries.next = tree.entries.to;
+      else tree.entries.span(step);
+      tree.remove(step);
     }
+  }
+}
+
+/** Removes the entries that pass a test, which sees each as the current entry, in order. */
+export function removeWhere(tree: TreeEditor, test: () => boolean): void {
+  const { entries } = tree;
+  for (tree.first(); tree.skipLeafEnd();) {
+    while (!test()) if (!tree.next()) return;
+    tree.makePathWritable();
+    let [end, count] = [entries.at, 1];
+    while (entries.advance()) {
+      if (test()) count++;
+      else {
+        entries.bytes.copyWithin(end, entries.at, entries.next);
+        end += entries.next - entries.at;
+      }
+    }
+    entries.at = end;
+    tree.remove(count);
   }
 }
 

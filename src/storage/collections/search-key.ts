@@ -14,7 +14,10 @@ const EMPTY_VIEW: DataView = viewOf(NOTHING);
 export class SearchKey {
   /** The size of the prefix: 0, 4 or 8. */
   readonly prefixBytes: number;
-  /** The prefix words with `ORDER_BIT` flipped, so that signed comparison gives unsigned order. */
+  /**
+   * The prefix words with `ORDER_BIT` flipped, so that signed comparison gives unsigned order.
+   * Without a prefix, they are the first bytes.
+   */
   word0: number = ORDER_BIT;
   word1: number = ORDER_BIT;
   bytes: Uint8Array = NOTHING;
@@ -43,7 +46,11 @@ export class SearchKey {
     offset: number,
     length: number,
   ): void {
-    this.setPrefix(word0, word1);
+    if (this.prefixBytes > 0) this.setPrefix(word0, word1);
+    else {
+      this.word0 = leadingWord(view, offset, length, 0);
+      this.word1 = leadingWord(view, offset, length, 4);
+    }
     this.bytes = bytes;
     this.view = view;
     this.offset = offset;
@@ -63,8 +70,10 @@ export class SearchKey {
 
   /** Returns the first or second four bytes of the key, zero-padded, with `ORDER_BIT` flipped. */
   leading(index: 0 | 1): number {
-    if (index * 4 < this.prefixBytes) return index === 0 ? this.word0 : this.word1;
-    return leadingWord(this.view, this.offset, this.length, index * 4 - this.prefixBytes);
+    if (index === 0) return this.word0;
+    return this.prefixBytes === 4
+      ? leadingWord(this.view, this.offset, this.length, 0)
+      : this.word1;
   }
 }
 

@@ -11,7 +11,10 @@ import { readRoot, writeRoot } from "./tree-roots.ts";
 import { SearchKey } from "./search-key.ts";
 import { ExpiringCollection } from "./expiring-collection.ts";
 import { TreeEditor } from "./tree-editor.ts";
+import { byHash, NameOrder } from "./name-order.ts";
 import { HashOrder } from "./hash-order.ts";
+import { removeWhere, SWEPT_FRACTION_MIN } from "./remove-range.ts";
+import { highWordOf, lowWordOf, scoreAt } from "./score-words.ts";
 
 export const SORTED_SET_KIND: CollectionKind = {
   type: RecordType.zset,
@@ -31,10 +34,14 @@ const SKIPPED_MAX = 1024;
 /** The sizes of a range whose members are removed in hash order. Each member takes four bytes. */
 const RANGE_MEMBERS_MIN = 64;
 const RANGE_MEMBERS_MAX = 2 ** 22;
-const SIGN = 0x8000_0000;
 
-/** Scratch memory for converting between a score and two words that sort like scores. */
-const scoreView = new DataView(new ArrayBuffer(SCORE_BYTES));
+const byScore = new NameOrder();
+
+/** Sorts the names of `byHash` by their scores. */
+function sortByScore(scores: Float64Array): void {
+  [byScore.names, byScore.from, byScore.step] = [byHash.names, byHash.from, byHash.step];
+  byScore.sort((place) => highWordOf(scores[place]! + 0), scores);
+}
 
 /**
  * An open sorted set. The cursor moves in (score, member) order, and the entries in that order also
@@ -101,8 +108,7 @@ export class SortedSetCollection extends ExpiringCollection {
   get score(): number {
     if (this.#isInMemberTree)
       return this.#members.entries.view.getFloat64(this.#members.entries.valueAt);
-    const { view, keyAt } = this.entries;
-    return scoreOf(view.getUint32(keyAt), view.getUint32(keyAt + 4));
+    return scoreAt(this.entries.view, this.entries.keyAt);
   }
 
   override get isAtEnd(): boolean {
@@ -225,6 +231,41 @@ export class SortedSetCollection extends ExpiringCollection {
     return false;
   }
 
+  /** Creates the missing key with the members that `sortNames` has sorted, and their scores. */
+  build(scores: Float64Array): void {
+    const { entries } = this;
+    sortByScore(scores);
+    const source = byScore.entriesOf(entries, this.#byScore, undefined, (place) => {
+      entries.view.setUint32(entries.keyAt + 4, lowWordOf(scores[place]! + 0));
+    });
+    const setScore = (place: number): void => this.#setScoreOfMember(scores[place]! + 0);
+    const members = byHash.entriesOf(
+      this.#members.entries,
+      this.#byHash,
+      () => SCORE_BYTES,
+      setScore,
+    );
+    this.collection.build(source, () => this.#members.build(members));
+    byHash.release();
+    byScore.release();
+  }
+
+  protected override removeSortedNames(): void {
+    // The score of a name that is not a member does not matter.
+    const scores = new Float64Array(byHash.count);
+    const { entries } = this.#members;
+    const findName = byHash.finderOf(entries, this.#byHash);
+    removeWhere(this.#members, () => {
+      const place = findName();
+      if (place >= 0) scores[place] = entries.view.getFloat64(entries.valueAt);
+      return place >= 0;
+    });
+    sortByScore(scores);
+    const find = byScore.finderOf(this.entries, this.#byScore, (at) => lowWordOf(scores[at]!));
+    this.collection.removeWhere(() => find() >= 0);
+    byScore.release();
+  }
+
   override setExpiry(expireAtMs: number): void {
     this.#switchToScoreTree();
     super.setExpiry(expireAtMs);
@@ -239,6 +280,7 @@ export class SortedSetCollection extends ExpiringCollection {
   removeRange(from: number, count: number): void {
     const { collection } = this;
     if (count === this.count) this.removeKey();
+    else if (!collection.isTree && !this.isExpiryEnabled) collection.removeRange(from, count);
     else if (
       count < RANGE_MEMBERS_MIN ||
       !collection.isTree ||
@@ -258,25 +300,27 @@ export class SortedSetCollection extends ExpiringCollection {
   /** A range is scattered over the member tree. In hash order, each page changes only once. */
   #removeFromMemberTree(from: number, count: number): void {
     const members = this.#members;
-    const hashes = new Uint32Array(count);
+    const isSwept = this.store.residency === null && count >= this.count * SWEPT_FRACTION_MIN;
+    const hashes = new Uint32Array(isSwept ? 0 : count);
     this.seekIndex(from);
     const [firstScore, firstName] = [this.score, Buffer.from(this.name)];
-    for (let at = 0; at < count; at++) {
+    if (isSwept) this.seekIndex(from + count - 1);
+    for (let at = 0; at < hashes.length; at++) {
       if (at > 0) this.next();
       hashes[at] = this.store.hashOf(this.view, this.memberOffset, this.memberLength);
     }
     const [lastScore, lastName] = [this.score, Buffer.from(this.name)];
+    const isInRange = (): boolean =>
+      this.#compareMember(firstScore, firstName) >= 0 &&
+      this.#compareMember(lastScore, lastName) <= 0;
+    if (isSwept) removeWhere(members, isInRange);
     for (const hash of hashes.sort()) {
       this.#byHash.setPrefixOnly(hash, 0);
       members.seek(this.#byHash);
       members.skipLeafEnd();
       // Members outside the range can have the same hash.
-      while (
-        this.#compareMember(firstScore, firstName) < 0 ||
-        this.#compareMember(lastScore, lastName) > 0
-      ) {
+      while (!isInRange())
         invariant(members.next(), "every member of the score tree is also in the member tree");
-      }
       members.remove();
     }
   }
@@ -312,8 +356,7 @@ export class SortedSetCollection extends ExpiringCollection {
    */
   seekScore(score: number, isAbove: boolean): boolean {
     this.#isInMemberTree = false;
-    const high = wordsOf(score);
-    const low = scoreView.getUint32(4);
+    const [high, low] = [highWordOf(score), lowWordOf(score)];
     // The smallest key after all keys with this score starts with the next greater prefix.
     if (!isAbove) this.#byScore.setPrefixOnly(high, low);
     else if (low === 0xffff_ffff) this.#byScore.setPrefixOnly(high + 1, 0);
@@ -406,7 +449,7 @@ export class SortedSetCollection extends ExpiringCollection {
       const hash = order.read(this.store, index, found);
       const { view, keyAt, keyLength } = found;
       const [offset, length] = [keyAt + SCORE_BYTES, keyLength - SCORE_BYTES];
-      const score = scoreOf(view.getUint32(keyAt), view.getUint32(keyAt + 4));
+      const score = scoreAt(view, keyAt);
       // Members with equal hashes are ordered by their bytes, so they need a normal insertion.
       const isUniqueHash = hash !== last;
       last = hash;
@@ -430,7 +473,7 @@ export class SortedSetCollection extends ExpiringCollection {
     const { bytes, view, keyAt, keyLength } = this.entries;
     const offset = keyAt + SCORE_BYTES;
     const length = keyLength - SCORE_BYTES;
-    const score = scoreOf(view.getUint32(keyAt), view.getUint32(keyAt + 4));
+    const score = scoreAt(view, keyAt);
     this.#setMember(score, bytes, view, offset, length);
   }
 
@@ -497,8 +540,7 @@ export class SortedSetCollection extends ExpiringCollection {
 
   /** Sets the score of the search key `#byScore`. */
   #setSearchScore(score: number): void {
-    const word0 = wordsOf(score);
-    this.#byScore.setPrefix(word0, scoreView.getUint32(4));
+    this.#byScore.setPrefix(highWordOf(score), lowWordOf(score));
   }
 
   /** If the current element is in the member tree, switches to its entry in the score tree. */
@@ -515,14 +557,7 @@ export class SortedSetCollection extends ExpiringCollection {
   #seekFound(): void {
     if (!this.#isInMemberTree) return;
     const { bytes, view, memberOffset, memberLength, score } = this;
-    this.#found.set(
-      wordsOf(score),
-      scoreView.getUint32(4),
-      bytes,
-      view,
-      memberOffset,
-      memberLength,
-    );
+    this.#found.set(highWordOf(score), lowWordOf(score), bytes, view, memberOffset, memberLength);
     this.collection.seek(this.#found);
   }
 
@@ -553,20 +588,4 @@ export class SortedSetCollection extends ExpiringCollection {
     }
     return 0;
   }
-}
-
-/** Returns the first word of a score's sortable form, and leaves the second in `scoreView`. */
-function wordsOf(score: number): number {
-  scoreView.setFloat64(0, score);
-  const high = scoreView.getUint32(0);
-  if (high < SIGN) return high + SIGN;
-  scoreView.setUint32(4, ~scoreView.getUint32(4));
-  return ~high >>> 0;
-}
-
-function scoreOf(word0: number, word1: number): number {
-  const isNegative = word0 < SIGN;
-  scoreView.setUint32(0, isNegative ? ~word0 : word0 - SIGN);
-  scoreView.setUint32(4, isNegative ? ~word1 : word1);
-  return scoreView.getFloat64(0);
 }

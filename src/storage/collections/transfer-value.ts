@@ -1,6 +1,7 @@
 // Renames and copies keys with values of any type.
 import { invariant } from "../../base/invariant.ts";
 import type { StoredDatabase } from "../tables/database.ts";
+import { copyVersion } from "../disk/cold-record.ts";
 import { relinkFields } from "../expiry/expiry-links.ts";
 import { FLAG_TREE } from "../records/record.ts";
 import type { KeyspaceStore } from "../store.ts";
@@ -27,7 +28,9 @@ export function transferValue(
   const found = store.locate(from.db, from.bytes, from.view, from.offset, from.length);
   invariant(found !== 0, "the source key of a transfer exists");
   const source = store.withValue(from.db, found);
-  const length = arena.valueLength(source);
+  // A long string takes the place of an empty one, which has caused the usual notifications.
+  const keepsRecord = moves && store.canWriteInPlace && arena.fitsKey(source, to.length);
+  const length = keepsRecord ? 0 : arena.valueLength(source);
   const isTree = arena.isTree(source);
   const kind = arena.kindOf(source) | (isTree ? FLAG_TREE : 0);
   const expireAt = arena.expireAt(source);
@@ -43,7 +46,7 @@ export function transferValue(
     length,
     expireAt,
   );
-  arena.copyValue(source, made);
+  if (!keepsRecord) arena.copyValue(source, made);
   if (moves) {
     store.locate(from.db, from.bytes, from.view, from.offset, from.length);
     store.detachRecord(from.db, source);
@@ -58,4 +61,10 @@ export function transferValue(
     if (handles.count > count) markPaged(arena, made);
   }
   if (arena.hasExpiringElements(made)) relinkFields(store, made);
+  if (!keepsRecord) return;
+  store.keepPending();
+  arena.copyKey(made, source);
+  copyVersion(arena, made, arena, source);
+  store.locateKeyOf(to.db, made);
+  store.installRecord(to.db, made, source);
 }

@@ -23,6 +23,16 @@ const LEAF_ENTRIES_MAX = 128;
 const PAGE_ENTRIES_MAX = 512;
 export const CHILDREN_MAX = 128;
 export const INNER_BYTES_MAX: number = CHILDREN_MAX * CHILD_BYTES;
+/** `build` fills this fraction of a leaf with keys, because full ones are slower to search. */
+const BUILT_FRACTION = 0.7;
+
+/** The entries of a new collection, which are identified by their ranks. */
+export interface NewEntries {
+  readonly count: number;
+  sizeOf(rank: number): number;
+  /** Writes an entry at an offset of the current run, and makes it the current entry. */
+  write(rank: number, at: number): void;
+}
 
 /** A tree cursor that can also change the tree. */
 export class TreeEditor extends Tree {
@@ -107,6 +117,26 @@ export class TreeEditor extends Tree {
       entries.read(entries.at);
       this.#added(run.count);
       at = run.end;
+    }
+  }
+
+  /** Writes entries into an empty tree, a leaf at a time. */
+  build(source: NewEntries): void {
+    const { entries } = this;
+    const fraction = entries.format.hasKeys ? BUILT_FRACTION : 1;
+    for (let from = 0, to = 0; from < source.count; from = to) {
+      const last = Math.min(source.count, from + Math.ceil(this.#leafEntriesMax * fraction));
+      const bytesMax = Math.floor(this.#leafBytesMax * fraction);
+      let size = source.sizeOf(to++);
+      for (let sum = size; to < last && (sum += source.sizeOf(to)) <= bytesMax; to++) size = sum;
+      this.end();
+      if (from > 0) this.#addLeaf(1, size);
+      this.#reserve(size);
+      this.#setLeafBytes(size);
+      for (let rank = from, at = entries.from; rank < to; rank++, at = entries.next)
+        source.write(rank, at);
+      entries.read(entries.from);
+      this.#added(to - from);
     }
   }
 
@@ -384,17 +414,17 @@ export class TreeEditor extends Tree {
   }
 
   /**
-   * Removes the current entry. The cursor is then before the next entry, possibly at the end of a
-   * leaf. Removing the last entry of the tree leaves an empty root.
+   * Removes the current entry, or the `count` entries up to `entries.next`. The cursor is then
+   * before the next entry, possibly at the end of a leaf. A tree without entries has an empty root.
    */
-  remove(): void {
+  remove(count = 1): void {
     this.makePathWritable();
     const { entries, nodes } = this;
     const { at, next } = entries;
     if (next < entries.to) entries.bytes.copyWithin(at, next, entries.to);
     this.#setLeafBytes(at - next);
-    this.#addCount(-1);
-    this.count--;
+    this.#addCount(-count);
+    this.count -= count;
     const used = nodes.usedBytes(this.leaf);
     if (used === 0) {
       this.#dropLeaf();

@@ -1,5 +1,6 @@
 // The nodes of the B+ trees of large collections: their layout, allocation, copy-on-write and
 // release.
+import { Wakeup } from "../../base/wakeups.ts";
 import { strict } from "../../base/invariant.ts";
 import { viewOf } from "../../base/bytes.ts";
 import type { Arena } from "../records/arena.ts";
@@ -336,7 +337,7 @@ export class TreeNodes {
     const used = this.usedBytes(ref);
     const source = this.#arena.bytes[ref >>> 16]!;
     const from = this.bodyAt(ref);
-    this.#arena.bytes[made >>> 16]!.set(source.subarray(from, from + used), this.bodyAt(made));
+    source.copy(this.#arena.bytes[made >>> 16]!, this.bodyAt(made), from, from + used);
     this.setUsedBytes(made, used);
     this.setCount(made, this.count(ref));
     return made;
@@ -353,6 +354,7 @@ export class TreeNodes {
   freeLater(root: number, height: number, version: number = Infinity): void {
     strict.invariant?.(this.#tentativeGeneration === -1, "tentative writes free no tree");
     this.#detached.push({ end: this.generation, version, refs: [root], heights: [height] });
+    this.#arena.segments.wakeups.raise(Wakeup.garbage);
   }
 
   /** Whether any trees are waiting for `freeSome`. */

@@ -206,23 +206,17 @@ export class Tree {
   /** Moves to the previous entry. Returns false if there is none. */
   previous(): boolean {
     const { entries } = this;
-    if (entries.at > entries.from) {
-      entries.readNth(entries.countBefore(entries.at) - 1);
-      return true;
+    if (entries.at <= entries.from) {
+      if (!this.#stepLeaf(-1)) return false;
+      entries.at = entries.to;
     }
-    if (!this.#stepLeaf(-1)) return false;
-    entries.readNth(this.nodes.count(this.leaf) - 1);
+    entries.retreat();
     return true;
   }
 
   /** The number of entries before the cursor. */
   get index(): number {
-    const { entries } = this;
-    const { at } = entries;
-    const index = entries.countBefore(at);
-    if (at < entries.to) entries.read(at);
-    else entries.at = at;
-    return index + this.leafIndex;
+    return this.entries.index + this.leafIndex;
   }
 
   /** The number of entries before the current leaf. */

@@ -107,6 +107,11 @@ export class TypedCollection {
     this.collection.remove();
   }
 
+  /** Creates a missing list or stream from encoded entries. See `EntryCursor` for their layout. */
+  load(run: Uint8Array, count: number): void {
+    this.collection.load(run, count);
+  }
+
   /** Removes the key with all its elements. */
   removeKey(): void {
     this.resetCache();

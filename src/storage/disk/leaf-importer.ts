@@ -1,6 +1,7 @@
 // The receiving side of a transfer between disk engines. It appends the entries that arrive to the
 // value log, and inserts cold leaves that refer to them. The format is in
 // docs/internals/snapshot-format.md.
+import { coldLeafInfoOf } from "../tables/cold-page.ts";
 import { Buffer } from "node:buffer";
 import { viewOf } from "../../base/bytes.ts";
 import { DbError } from "../../base/errors.ts";
@@ -88,15 +89,9 @@ export class LeafImporter {
       const finished = isUnchanged ? entry : this.#finished(entry, 0, IMAGE_HEAD_BYTES);
       const { writeIndex, writePosition } = this.#store;
       const { slot, depth, prefix, count, expiring, dueSeconds } = rows;
-      const info = {
-        count,
-        expiring,
-        dueSeconds,
-        fileUsage,
-        image: this.#append(finished),
-        versionLow: writeIndex | 0,
-        versionHigh: Math.floor(writeIndex / TWO_32) | (writePosition << 16),
-      };
+      const summary = { count, expiring, dueSeconds, fileUsage };
+      const high = Math.floor(writeIndex / TWO_32) | (writePosition << 16);
+      const info = coldLeafInfoOf(summary, this.#append(finished), writeIndex | 0, high);
       // The range is occupied if some of its keys changed at the sender, and so arrived earlier.
       if (!this.#loader.tryAddLeaf({ database, slot, depth, prefix }, info))
         this.#loader.addRecordsOf(database, imageIn(finished));

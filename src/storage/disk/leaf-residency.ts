@@ -5,6 +5,7 @@ import { invariant } from "../../base/invariant.ts";
 import { type KeySpan, NO_EXPIRY, type Ref } from "../keyspace.ts";
 import {
   type ColdLeafInfo,
+  coldLeafInfoOf,
   IMAGE_PENDING,
   imageOf,
   absentOf,
@@ -364,17 +365,10 @@ export class LeafResidency {
       "a leaf is offloaded only if the value log has its image",
     );
     const absent = isWholeLeaf(arena.words, leaf) ? undefined : absentOf(arena.words, leaf);
-    const { count, expiring, dueSeconds, fileUsage } =
+    const summary =
       absent !== undefined && refs.length === 0 ? absent : summaryOf(arena, refs, [], absent);
-    return {
-      count,
-      expiring,
-      dueSeconds,
-      fileUsage,
-      image,
-      versionLow: words[base + WORD_IMAGE_VERSION]!,
-      versionHigh: words[base + WORD_IMAGE_VERSION + 1]!,
-    };
+    const versionAt = base + WORD_IMAGE_VERSION;
+    return coldLeafInfoOf(summary, image, words[versionAt]!, words[versionAt + 1]!);
   }
 }
 

@@ -158,9 +158,8 @@ export class LeafWalk {
   }
 
   /** Advances to the next slot that has a table. Returns false if the database has no more. */
-  #skipEmptySlots({ roots }: StoredDatabase): boolean {
-    let slot = this.#slot;
-    while (slot < SLOT_COUNT && roots[slot] === 0) slot++;
+  #skipEmptySlots(db: StoredDatabase): boolean {
+    const slot = db.nextSlot(this.#slot);
     if (slot !== this.#slot) this.#hash = 0;
     this.#slot = slot;
     return slot < SLOT_COUNT;

@@ -8,7 +8,12 @@ import { compareBytes } from "../../base/bytes.ts";
 import { invariant } from "../../base/invariant.ts";
 import { slotOf } from "../../base/slot.ts";
 import { type Ref, SYSTEM_DATABASE } from "../keyspace.ts";
-import { type ColdLeafInfo, imageIndexOf, type LeafSummary } from "../tables/cold-page.ts";
+import {
+  type ColdLeafInfo,
+  coldLeafInfoOf,
+  imageIndexOf,
+  type LeafSummary,
+} from "../tables/cold-page.ts";
 import type { StoredDatabase, TablePosition } from "../tables/database.ts";
 import type { Pin } from "../snapshots/pins.ts";
 import { TWO_32 } from "../records/record.ts";
@@ -349,16 +354,8 @@ export class SnapshotLeaves {
   /** Describes an image that has exactly the pinned records of its range. */
   #pinnedInfoOf(summary: LeafSummary, image: EntryLocation): ColdLeafInfo {
     const { index } = this.#pin;
-    const { count, expiring, dueSeconds, fileUsage } = summary;
-    return {
-      count,
-      expiring,
-      dueSeconds,
-      fileUsage,
-      image,
-      versionLow: index | 0,
-      versionHigh: Math.floor(index / TWO_32) | (POSITION_MAX << 16),
-    };
+    const high = Math.floor(index / TWO_32) | (POSITION_MAX << 16);
+    return coldLeafInfoOf(summary, image, index | 0, high);
   }
 
   /**

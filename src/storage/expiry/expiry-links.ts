@@ -30,9 +30,8 @@ export function dueAt(
 
 /** Returns the key of a record as a Latin-1 string, which is the form that timetables use. */
 export function keyStringOf({ arena }: RecordStore, ref: Ref): string {
-  const { buffer, byteOffset } = arena.bytes[ref >>> 16]!;
-  const key = Buffer.from(buffer, byteOffset + arena.keyOffset(ref), arena.keyLength(ref));
-  return key.toString("latin1");
+  const at = arena.keyOffset(ref);
+  return arena.bytes[ref >>> 16]!.toString("latin1", at, at + arena.keyLength(ref));
 }
 
 /** Counts a key with an expiration time as added (1) or removed (-1). */

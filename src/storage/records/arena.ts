@@ -1,6 +1,7 @@
 // The allocator for records, with accessors for their headers. A record comes from a free list for
 // its exact size, or from the end of the current segment. Sizes are in units of 16 bytes.
 import type { Buffer } from "node:buffer";
+import { Wakeup } from "../../base/wakeups.ts";
 import {
   CROWDED_UNITS_MAX,
   DATABASE_MASK,
@@ -9,6 +10,7 @@ import {
   FIELD_BYTES,
   FLAG_DELAYED,
   FLAG_BEFORE_IMAGE,
+  FLAG_KEY_AREA,
   FLAG_LISTED,
   FLAG_LOCATION,
   FLAG_LONG_KEY,
@@ -16,6 +18,8 @@ import {
   FLAG_EXPIRING_ELEMENTS,
   FLAG_TREE,
   HEADER_BYTES,
+  KEY_AREA_BYTES,
+  KEY_AREA_VALUE_MIN,
   KEY_LENGTH_SHIFT,
   isColdRecord,
   KIND_MASK,
@@ -40,8 +44,8 @@ import {
 import { invariant, strict } from "../../base/invariant.ts";
 import { SegmentKind, Segments, STRIPE_UNITS, UNIT_BYTES } from "./segments.ts";
 import { ValueLogUsage, typeInLog } from "../disk/value-log-usage.ts";
-import { copyBytes } from "../../base/bytes.ts";
-import { NO_EXPIRY, type Ref } from "../keyspace.ts";
+import { copyBytes, LOOP_BYTES_MAX } from "../../base/bytes.ts";
+import { NO_EXPIRY, RecordType, type Ref } from "../keyspace.ts";
 
 /** Records of up to this many units are not rounded up. */
 const EXACT_UNITS_MAX = 1024;
@@ -54,6 +58,10 @@ const SIZES_PER_DOUBLING = 32;
 export function recordUnits(timed: boolean, keyLength: number, valueLength: number): number {
   const fields = (timed ? FIELD_BYTES : 0) + (keyLength >= LONG_KEY_ESCAPE ? FIELD_BYTES : 0);
   return unitsFor(HEADER_BYTES + fields + keyLength + valueLength);
+}
+
+function hasKeyArea(head: number): boolean {
+  return (head & FLAG_KEY_AREA) !== 0 && head >>> KEY_LENGTH_SHIFT !== LONG_KEY_ESCAPE;
 }
 
 /** Returns the number of units to allocate for a record of `byteCount` bytes. */
@@ -168,6 +176,7 @@ export class Arena {
     const segment = this.#firsts[ref >>> 16]!;
     this.deadUnitsOf[segment]! += units;
     this.deadUnits += units;
+    this.segments.wakeups.raise(Wakeup.garbage);
     const words = this.words[ref >>> 16]!;
     const base = (ref & 0xffff) << 2;
     words[base + WORD_DEAD_UNITS] = units;
@@ -292,8 +301,23 @@ export class Arena {
   keyOffset(ref: number): number {
     const unit = ref & 0xffff;
     const head = this.words[ref >>> 16]![unit << 2]!;
-    const at = (unit << 4) + HEADER_BYTES + (head & FLAG_TIME) + ((head & FLAG_LONG_KEY) >>> 1);
-    return (head & FLAG_LOCATION) === 0 ? at : at + FIELD_BYTES;
+    const at = (unit << 4) + HEADER_BYTES + (head & FLAG_TIME);
+    if ((head & (FLAG_LONG_KEY | FLAG_LOCATION)) === 0) return at;
+    if (hasKeyArea(head)) return at + KEY_AREA_BYTES - (head >>> KEY_LENGTH_SHIFT);
+    return at + ((head & FLAG_LONG_KEY) >>> 1) + ((head & FLAG_LOCATION) === 0 ? 0 : FIELD_BYTES);
+  }
+
+  /** Returns whether a record can get a key of this length without moving its value. */
+  fitsKey(ref: number, length: number): boolean {
+    return length <= KEY_AREA_BYTES && hasKeyArea(this.words[ref >>> 16]![(ref & 0xffff) << 2]!);
+  }
+
+  /** Gives a record in no table the key and the database of another. See `fitsKey`. */
+  copyKey(from: number, to: number): void {
+    const head = this.words[from >>> 16]![(from & 0xffff) << 2]!;
+    const [words, base] = [this.words[to >>> 16]!, (to & 0xffff) << 2];
+    words[base] = (head & ~0xff) | (words[base]! & 0xff);
+    this.copyPart(from, this.keyOffset(from), to, this.keyOffset(to), this.keyLength(from));
   }
 
   keyLength(ref: number): number {
@@ -342,10 +366,7 @@ export class Arena {
   copy(ref: number): number {
     const units = this.unitsOf(ref);
     const made = this.allocate(units);
-    const from = (ref & 0xffff) << 4;
-    const to = (made & 0xffff) << 4;
-    const source = this.bytes[ref >>> 16]!.subarray(from, from + units * UNIT_BYTES);
-    this.bytes[made >>> 16]!.set(source, to);
+    this.copyPart(ref, (ref & 0xffff) << 4, made, (made & 0xffff) << 4, units * UNIT_BYTES);
     const words = this.words[made >>> 16]!;
     const base = (made & 0xffff) << 2;
     if ((words[base]! & FLAG_TIME) !== 0) {
@@ -360,9 +381,10 @@ export class Arena {
   /** Copies bytes between two records. The offsets have the same origin as `keyOffset`. */
   copyPart(from: number, fromAt: number, to: number, toAt: number, length: number): void {
     const { bytes, views } = this;
-    const source = from >>> 16;
-    const target = to >>> 16;
-    copyBytes(bytes[source]!, views[source]!, fromAt, bytes[target]!, views[target]!, toAt, length);
+    const [source, target] = [bytes[from >>> 16]!, bytes[to >>> 16]!];
+    // Unlike `copyBytes`, this creates no view for a long range.
+    if (length > LOOP_BYTES_MAX) source.copy(target, toAt, fromAt, fromAt + length);
+    else copyBytes(source, views[from >>> 16]!, fromAt, target, views[to >>> 16]!, toAt, length);
   }
 
   /** Copies the value of a record to another record with the same value length. */
@@ -467,10 +489,16 @@ export function allocateRecord(
     expireAtMs !== NO_EXPIRY ||
     plainUnits >= TIMED_UNITS_MIN ||
     (kind & FLAG_EXPIRING_ELEMENTS) !== 0;
-  const ref = arena.allocate(hasTimeField ? recordUnits(true, keyLength, bodyBytes) : plainUnits);
+  const isLong = valueLength >= KEY_AREA_VALUE_MIN && kind === RecordType.string;
+  const hasArea = isLong && keyLength <= KEY_AREA_BYTES && !hasLocationField;
+  const keyBytes = hasArea ? KEY_AREA_BYTES : keyLength;
+  const units =
+    hasTimeField || hasArea ? recordUnits(hasTimeField, keyBytes, bodyBytes) : plainUnits;
+  const ref = arena.allocate(units);
   const words = arena.words[ref >>> 16]!;
   const base = (ref & 0xffff) << 2;
   let head = kind | (database << DATABASE_SHIFT) | (keyLength << KEY_LENGTH_SHIFT);
+  if (hasArea) head |= FLAG_KEY_AREA;
   let fieldAt = base + HEADER_BYTES / 4;
   words[base + WORD_VALUE_LENGTH] = valueLength;
   if (hasTimeField) {

@@ -2,6 +2,7 @@
 // evacuates sparse segments and page chunks, and returns spare memory to the operating system.
 import { invariant } from "../../base/invariant.ts";
 import { SLOT_COUNT, slotOf } from "../../base/slot.ts";
+import { Wakeup } from "../../base/wakeups.ts";
 import type { StoredDatabase } from "../tables/database.ts";
 import {
   FLAG_BEFORE_IMAGE,
@@ -81,6 +82,7 @@ export class Cleaner {
   set isIdle(value: boolean) {
     this.#isIdle = value;
     this.#store.arena.segments.isIdle = value;
+    this.#store.wakeups.raise(Wakeup.garbage);
   }
 
   /** Whether `step` would find work. */
@@ -97,11 +99,18 @@ export class Cleaner {
     );
   }
 
+  /** Whether there is no work, and none can arise without a raised `Wakeup.garbage`. */
+  get isFinished(): boolean {
+    const { detached, dropped } = this.#store;
+    return detached === null && dropped.length === 0 && !this.isNeeded;
+  }
+
   /** Works for about `budgetMs` milliseconds, and returns whether work remains. */
   step(budgetMs: number): boolean {
     const store = this.#store;
     invariant(!store.isTentative, "memory is not compacted during tentative writes");
     store.freePending();
+    store.wakeups.raise(Wakeup.garbage);
     this.#budget = budgetMs * COST_PER_MS;
     let hasWorked = true;
     while (this.#budget > 0 && hasWorked) {

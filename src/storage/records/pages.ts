@@ -1,5 +1,6 @@
 // A slab allocator for the pages of hash tables and trees. Segments are divided into chunks of 64
 // KiB, and each chunk into pages of one size.
+import { Wakeup } from "../../base/wakeups.ts";
 import type { Arena } from "./arena.ts";
 import { SegmentKind, STRIPE_UNITS, UNIT_BYTES } from "./segments.ts";
 
@@ -120,6 +121,7 @@ export class Pages {
     this.liveBytes -= PAGE_BYTES[pageClass]!;
     this.#chunkedBytes -= PAGE_BYTES[pageClass]!;
     this.#canCompact = true;
+    this.#arena.segments.wakeups.raise(Wakeup.garbage);
     const pageWords = this.#arena.words[page >>> 16]!;
     const at = (page & 0xffff) << 2;
     pageWords[at] = 0;
@@ -233,6 +235,7 @@ export class Pages {
     words[base + CHUNK_FREE] = 0;
     words[base + CHUNK_FRESH] = 0;
     this.chunkBytes += CHUNK_UNITS * UNIT_BYTES;
+    this.#arena.segments.wakeups.raise(Wakeup.garbage);
     this.#link(chunk, pageClass);
     return chunk;
   }

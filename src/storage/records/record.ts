@@ -37,6 +37,16 @@ export const DELAYED_STREAM_KIND: number = RecordType.stream | FLAG_DELAYED;
 export const FLAG_TIME = 0x10;
 /** The key length does not fit into the first word, and is in a separate field. */
 export const FLAG_LONG_KEY = 0x20;
+/**
+ * The same bit with a short key, where it means that the key is at the end of an area of
+ * `KEY_AREA_BYTES`. Another key can then take the record without moving the value.
+ *
+ * @alias
+ */
+export const FLAG_KEY_AREA: number = FLAG_LONG_KEY;
+export const KEY_AREA_BYTES = 128;
+/** A string of at least this length gets a key area, unless it has a location field. */
+export const KEY_AREA_VALUE_MIN = 16_384;
 /** The record has left its table, and is retained only for a snapshot or a long read. */
 export const FLAG_BEFORE_IMAGE = 0x40;
 /** The value is the root of a tree. See collections/tree-roots.ts. */

@@ -1,7 +1,7 @@
 // Obtains the keyspace's memory from the operating system in segments, and maps references to
 // bytes. A segment consists of numbered stripes of 1 MiB, and "number" in this file means a stripe
 // number.
-import { Wakeup, type Wakeups } from "../../base/wakeups.ts";
+import { Wakeup, Wakeups } from "../../base/wakeups.ts";
 import { limits } from "../../base/limits/limits.ts";
 import { Buffer } from "node:buffer";
 import { DbError } from "../../base/errors.ts";
@@ -105,8 +105,8 @@ export class Segments {
   spareBytes = 0;
   /** The count of numbers whose memory is in use. */
   usedStripes = 0;
-  /** Growth is announced here, because the shard can run out of addressable memory. */
-  wakeups: Wakeups | null = null;
+  /** Growth is announced here, because addressable memory can run out, and so is freed memory. */
+  readonly wakeups: Wakeups = new Wakeups();
   /** Whether the node is idle, and so needs little spare memory. */
   isIdle = false;
   /** Called whenever {@link unannouncedBytes} has become large. */
@@ -122,7 +122,7 @@ export class Segments {
 
   /** Allocates an uninitialized shared segment, and returns its first number. */
   allocateSegment(kind: number): number {
-    this.wakeups?.raise(Wakeup.memory);
+    this.wakeups.raise(Wakeup.memory);
     this.allocationCount++;
     const stripes = this.#stripesNow();
     const spare = listOf(this.#spareSegments, stripes).pop() ?? this.#anySpare();
@@ -150,6 +150,7 @@ export class Segments {
 
   /** Frees a shared segment, which is later reused or returned to the system. */
   freeSegment(first: number): void {
+    this.wakeups.raise(Wakeup.garbage);
     this.usedStripes -= this.units[first]! / STRIPE_UNITS;
     this.kinds[first] = SegmentKind.spare;
     this.spareBytes += this.units[first]! * UNIT_BYTES;
@@ -158,7 +159,7 @@ export class Segments {
 
   /** Allocates a dedicated buffer of at least `byteCount` bytes, and returns its number. */
   allocateLarge(byteCount: number, kind: number): number {
-    this.wakeups?.raise(Wakeup.memory);
+    this.wakeups.raise(Wakeup.memory);
     const steps = largeSteps(byteCount);
     const spare = this.#spareLarge.get(steps)?.pop();
     if (spare !== undefined) {
@@ -180,6 +181,7 @@ export class Segments {
   }
 
   freeLarge(number: number): void {
+    this.wakeups.raise(Wakeup.garbage);
     const size = this.largeBytes(number);
     this.usedStripes--;
     this.kinds[number] = SegmentKind.spare;

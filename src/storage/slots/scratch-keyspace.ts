@@ -65,9 +65,9 @@ class DeclaredKeyspace extends ShardKeyspace {
     super.walk(database, from, visit);
   }
 
-  override randomKey(database: number, random1: number, random2: number): Ref {
+  override randomKey(database: number, random1: number, random2: number, isFair?: boolean): Ref {
     this.wantsAll ||= !this.hasAll;
-    return super.randomKey(database, random1, random2);
+    return super.randomKey(database, random1, random2, isFair);
   }
 
   override flush(database: number): void {

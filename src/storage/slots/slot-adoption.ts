@@ -70,7 +70,7 @@ export class SlotAdoption {
     for (const [from, to] of this.#pairs) {
       const root = from.roots[slot]!;
       strict.invariant?.(root === 0 || to.roots[slot] === 0, "a slot is adopted before any write");
-      if (root !== 0) to.roots[slot] = copier.copy(root, to);
+      if (root !== 0) to.addRoot(slot, copier.copy(root, to));
     }
     this.#detached.release(slot);
     if (--this.#pendingCount > 0) return;

@@ -1,5 +1,6 @@
 // Splits slots off a keyspace in a time that does not depend on the number of their keys. The data
 // follows later: see `SlotAdoption` and `DetachedSlots`.
+import { Wakeup } from "../../base/wakeups.ts";
 import { invariant, strict } from "../../base/invariant.ts";
 import { SLOT_COUNT } from "../../base/slot.ts";
 import type { KeyspaceStore } from "../store.ts";
@@ -41,6 +42,7 @@ export function splitKeyspace(
     for (const slot of slots) ownership.setOwner(slot, shard, ownerVersion);
   }
   if (leaving.length > 0) (source.detached ??= new DetachedSlots(source)).detach(leaving);
+  source.wakeups.raise(Wakeup.garbage);
   for (const { slots, target } of parts) {
     if (target !== null) initializeTarget(source, target, slots);
     else for (const slot of slots) source.detached!.release(slot);

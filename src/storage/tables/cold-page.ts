@@ -44,6 +44,15 @@ export interface ColdLeafInfo extends LeafSummary {
   readonly versionHigh: number;
 }
 
+export function coldLeafInfoOf(
+  { count, expiring, dueSeconds, fileUsage }: LeafSummary,
+  image: EntryLocation,
+  versionLow: number,
+  versionHigh: number,
+): ColdLeafInfo {
+  return { count, expiring, dueSeconds, fileUsage, image, versionLow, versionHigh };
+}
+
 /** Returns the size of the page that {@link fillColdPage} needs. */
 export function coldPageBytes({ fileUsage }: ColdLeafInfo, cached: readonly number[]): number {
   return (PAGE_HEADER_WORDS + cached.length + 2 + USES_FROM + fileUsage.length) * 4;

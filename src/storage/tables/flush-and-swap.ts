@@ -1,4 +1,5 @@
 // Implements the changes of whole databases: FLUSHDB and SWAPDB.
+import { Wakeup } from "../../base/wakeups.ts";
 import { SLOT_COUNT } from "../../base/slot.ts";
 import type { KeyspaceStore } from "../store.ts";
 import { UndoKind } from "../tentative-writes.ts";
@@ -29,6 +30,7 @@ export function flushDatabase(store: KeyspaceStore, database: number): void {
     store.undo.push(UndoKind.flush, old, 0, database, store.lastFlushIndex);
   } else {
     store.dropped.push(old);
+    store.wakeups.raise(Wakeup.garbage);
   }
   store.lastFlushIndex = store.writeIndex;
 }

@@ -1,4 +1,5 @@
 // Picks keys from random positions in the hash tables, for RANDOMKEY and for eviction.
+import { SLOT_COUNT } from "../../base/slot.ts";
 import { DATABASE_COUNT, type Ref } from "../keyspace.ts";
 import type { StoredDatabase } from "./database.ts";
 import type { KeyspaceStore } from "../store.ts";
@@ -8,6 +9,12 @@ import type { KeyspaceStore } from "../store.ts";
  * expiration index supplies the rest.
  */
 const EXAMINED_PER_KEY = 32;
+/**
+ * The chance of the first key after a random position depends on the gap before it, so RANDOMKEY
+ * picks one of the next keys. It does not in a large database, where each may need a disk read.
+ */
+const CANDIDATES_MAX = 16;
+const FAIR_KEYS_MAX = 16_384;
 
 /** Called for each key of a sample, with the database number that `SELECT` uses. */
 export type SampleVisitor = (database: number, ref: Ref) => void;
@@ -18,26 +25,34 @@ export function randomKey(
   db: StoredDatabase,
   random1: number,
   random2: number,
+  isFair: boolean,
 ): Ref {
   if (db.keys === 0) return 0;
-  // Take the first non-empty slot from a random slot on, and its first key from a random hash on.
-  const { slots } = store.ownership;
+  // Visit the slots from a random slot on, and the keys of each from a random hash on.
+  const { ownership, cursor } = store;
+  const { slots } = ownership;
+  const candidates = isFair && db.keys <= FAIR_KEYS_MAX ? Math.min(db.keys, CANDIDATES_MAX) : 1;
+  let skipped = Math.floor((random1 >>> 0) / SLOT_COUNT) % candidates;
+  let found = 0;
   for (let step = 0; step < slots.length; step++) {
     const slot = slots[((random1 >>> 0) + step) % slots.length]!;
+    // With all slots, a step is one slot. A slot that awaits adoption only looks empty.
+    if (slots.length === SLOT_COUNT && store.adoption === null && db.roots[slot] === 0)
+      step += db.nextSlot(slot) - slot - 1;
     if (store.rootOf(db, slot) === 0) continue;
-    const ref = firstLive(store, store.cursor.seek(db.roots[slot]!, random2 >>> 0));
-    if (ref !== 0) return ref;
-    const first = firstLive(store, store.cursor.seek(db.roots[slot]!, 0));
-    if (first !== 0) return first;
+    for (let from = random2 >>> 0, end = 2 ** 32; end > 0; end = from, from = 0) {
+      for (
+        cursor.seek(db.roots[slot]!, from);
+        cursor.ref !== 0 && cursor.hash < end;
+        cursor.next()
+      ) {
+        if (store.isExpired(cursor.ref)) continue;
+        found = cursor.ref;
+        if (skipped-- === 0) return found;
+      }
+    }
   }
-  return 0;
-}
-
-/** Returns the first live record from the cursor on, or 0 if the slot has none left. */
-function firstLive(store: KeyspaceStore, from: Ref): Ref {
-  let ref = from;
-  while (ref !== 0 && store.isExpired(ref)) ref = store.cursor.next();
-  return ref;
+  return found;
 }
 
 /** Visits a sample of the keys of each database. See `Keyspace.sample`. */

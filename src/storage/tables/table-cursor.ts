@@ -45,7 +45,7 @@ export class TableCursor {
     if (root === 0) return 0;
     this.#enter(root, hash);
     const base = (this.#leaf & 0xffff) << 2;
-    this.#at = bucketWord(this.#arena.words[this.#leaf >>> 16]!, base, hash | 0);
+    if (hash !== 0) this.#at = bucketWord(this.#arena.words[this.#leaf >>> 16]!, base, hash | 0);
     this.#skipGaps();
     while (this.ref !== 0 && this.hash < hash) this.next();
     return this.ref;
@@ -103,8 +103,9 @@ export class TableCursor {
         this.hash = words[at]! >>> 0;
         return;
       }
-      const following = hashEndOf(words, (this.#leaf & 0xffff) << 2);
-      if (following >= 2 ** 32) {
+      const isOnly = this.#leaf === this.#root;
+      const following = isOnly ? 0 : hashEndOf(words, (this.#leaf & 0xffff) << 2);
+      if (isOnly || following >= 2 ** 32) {
         this.ref = 0;
         return;
       }

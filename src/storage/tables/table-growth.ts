@@ -373,10 +373,9 @@ export class TableGrowth {
   }
 
   #createTable(database: StoredDatabase, slot: number, count: number): void {
-    database.openRoots();
     const leaf = this.#newLeaf(database, slot, count, 0, 0);
     this.#fillLeaf(leaf, 0, count);
-    database.roots[slot] = leaf;
+    database.addRoot(slot, leaf);
   }
 
   /** Rebuilds a leaf with an additional entry at `position`, in a larger page or in two pages. */

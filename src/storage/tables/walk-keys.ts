@@ -15,6 +15,11 @@ export function walkKeys(
   const db = databases[database]!;
   const { endSlot = SLOT_COUNT } = from;
   for (let { slot, hash } = from; slot < endSlot; slot++, hash = 0) {
+    // A small database has mostly empty slots. A slot that awaits adoption only looks empty.
+    if (db.roots[slot] === 0 && store.adoption === null) {
+      slot = db.nextSlot(slot) - 1;
+      continue;
+    }
     const root = store.rootOf(db, slot);
     let ref = root === 0 ? 0 : cursor.seek(root, hash);
     let continues = true;

@@ -46,8 +46,12 @@ export class FrequentItems<Item> {
 
   /** Returns the most frequent items that have enough samples, with their rates per minute. */
   top(length: number, samplesMin = 0): [item: Item, perMinute: number][] {
-    const known = [...this.#counters].filter(([, { samples }]) => samples >= samplesMin);
-    return highestSums(known.map(([item]) => [item, this.rateOf(item)])).slice(0, length);
+    const known: [Item, number][] = [];
+    for (const [item, { samples }] of this.#counters) {
+      const rate = samples < samplesMin ? 0 : this.rateOf(item);
+      if (rate > 0) known.push([item, rate]);
+    }
+    return known.toSorted((left, right) => right[1] - left[1]).slice(0, length);
   }
 }
 

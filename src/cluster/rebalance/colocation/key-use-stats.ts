@@ -90,15 +90,17 @@ export class KeyUseStats {
     this.#failure.secondsLeft--;
   }
 
-  report(): KeyUse {
+  /** @param forecasts False if only the pairs are needed, because the forecast is costly. */
+  report(forecasts = true): KeyUse {
     const operations = this.#operations.rateOf("all");
     // Scale the pairs to the present load, with which `relatedPairsOf` compares them.
     const scale = (operations + 1) / (this.#earlier.rateOf("all") + 1);
     const pairs = this.#pairs.top(limits.slotSetSlotsMax, PAIR_SAMPLES_MIN);
     this.#frequentPairs = new Set(pairs.map(([pair]) => pair));
-    const [crossShardOperations, prefixes] = this.#isUnsharded
-      ? this.#forecast()
-      : [this.#operations.rateOf("crossShard"), this.#prefixes.top(PREFIXES_REPORTED)];
+    const [crossShardOperations, prefixes] =
+      this.#isUnsharded && forecasts
+        ? this.#forecast()
+        : [this.#operations.rateOf("crossShard"), this.#prefixes.top(PREFIXES_REPORTED)];
     return keyUseOf(
       {
         operations,

@@ -111,9 +111,7 @@ export class MigrationTarget {
     for (let slot = hasEnded(keyspace) ? SLOT_COUNT : 0; slot < SLOT_COUNT; slot++) {
       if (plan.owners[slot] !== this.#shard || ownership.has(slot)) continue;
       const source = this.#host.ownerOf(slot);
-      const slots = missing.get(source);
-      if (slots === undefined) missing.set(source, [slot]);
-      else slots.push(slot);
+      missing.getOrInsert(source, []).push(slot);
     }
     this.#idle = missing.size > 0 ? null : { plan, of: ownership, changes: ownership.changes };
     return missing;

@@ -3,13 +3,14 @@
 // docs/internals/abandoning-shards.md.
 import { SLOT_COUNT } from "../../../base/slot.ts";
 import { SYSTEM_SHARD, type MigratedSlots } from "../../../storage/ownership.ts";
+import { mergeRanges } from "../../routing/slot-map.ts";
 import {
   plannedOwners,
   rangesOf,
   type ShardPlan,
   type ShardRecovery,
-  type SlotRange,
   slotVersionOf,
+  slotsIn,
 } from "../shard-plan.ts";
 
 /** An operator's decision to give up a shard. */
@@ -113,22 +114,6 @@ export function withOrphans(plan: ShardPlan, known: readonly MigratedSlots[]): S
 function latestOwners(known: readonly MigratedSlots[]): Uint32Array {
   const owners = new Uint32Array(SLOT_COUNT).fill(SYSTEM_SHARD);
   const versions = new Uint32Array(SLOT_COUNT);
-  for (const moved of known) {
-    for (let at = 0; at < moved.length; at += 4) {
-      const [first, count, owner, version] = moved.slice(at, at + 4);
-      for (let slot = first!; slot < first! + count!; slot++) {
-        if (version! <= versions[slot]!) continue;
-        versions[slot] = version!;
-        owners[slot] = owner!;
-      }
-    }
-  }
+  for (const moved of known) mergeRanges(moved, owners, versions);
   return owners;
-}
-
-/** Expands ranges to a list of their slots. */
-export function slotsIn(ranges: readonly SlotRange[]): number[] {
-  return ranges.flatMap(([first, last]) =>
-    Array.from({ length: last - first + 1 }, (_, at) => first + at),
-  );
 }

@@ -18,8 +18,8 @@ import {
 } from "../../../commands/internal/migration-steps.ts";
 import { versionAbove } from "../../../storage/ownership.ts";
 import { bytesOf, numberOf } from "../../transactions/log-port.ts";
-import { slotsIn, withOrphans, withRecovered } from "./recovery-plan.ts";
-import type { Orphans, ShardPlan, ShardRecovery } from "../shard-plan.ts";
+import { withOrphans, withRecovered } from "./recovery-plan.ts";
+import { type Orphans, type ShardPlan, type ShardRecovery, slotsIn } from "../shard-plan.ts";
 import { copyQueryTokens } from "./query-tokens.ts";
 import { SurvivingReplica } from "./surviving-replica.ts";
 import type { Identity } from "../../data-dir/identity.ts";
@@ -236,9 +236,8 @@ export class ShardRecoveries {
     const outcome = await logs.run(successor, importSlotsCommand, args);
     if (numberOf(outcome) !== 1) return false;
     failpoints.reached?.("recovery.slots.adopted");
-    const adopted = this.#adopted.get(successor) ?? new Set();
+    const adopted = this.#adopted.getOrInsert(successor, new Set());
     for (const { slot } of delivery.arrivals) adopted.add(slot);
-    this.#adopted.set(successor, adopted);
     return true;
   }
 }

@@ -215,26 +215,20 @@ export class Sharding {
     if (this.#isChanging) return;
     const [placed, replicationFactor] = [this.#placed, policy.appliedReplicationFactor];
     const { defersMoves } = joining;
+    const { failureDomainOf } = members;
     const nowMs = environment.clock.monotonicMs();
     const isSame =
       placed?.defersMoves === defersMoves &&
       nowMs < placed.retryMs &&
       placed.conf === conf &&
       placed.plan === plan &&
-      placed.failureDomainOf === members.failureDomainOf;
+      placed.failureDomainOf === failureDomainOf;
     if (isSame && placed.replicationFactor === replicationFactor) return;
     const budget = guard.budgetFor(plan);
     const wanted = this.#deps.planWriter.place(policy.withReplicationFactor(plan), plan, budget);
     if (encodePlan(wanted) === encodePlan(plan)) {
       const retryMs = budget.wasExceeded ? nowMs + PLACEMENT_RETRY_MS : Infinity;
-      this.#placed = {
-        conf,
-        plan,
-        failureDomainOf: members.failureDomainOf,
-        replicationFactor,
-        defersMoves,
-        retryMs,
-      };
+      this.#placed = { conf, plan, failureDomainOf, replicationFactor, defersMoves, retryMs };
     } else this.#change((present) => present);
   }
 

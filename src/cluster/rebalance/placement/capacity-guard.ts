@@ -134,14 +134,8 @@ export class CapacityGuard {
     if (!this.#hasCapacities) return null;
     const members = this.#deps.members.ids();
     const budget = { ...this.budgetFor(plan), mayEvict: false };
-    const placed = placeReplicas(
-      plan,
-      members,
-      shards.plan.lastId,
-      this.#deps.members.failureDomainOf,
-      true,
-      budget,
-    );
+    const { failureDomainOf } = this.#deps.members;
+    const placed = placeReplicas(plan, members, shards.plan.lastId, failureDomainOf, true, budget);
     const layout = this.#layoutOf(placed);
     const isOverfilled = (id: number): boolean => {
       const kept = placed.shards.filter(({ nodes = members }) => nodes.includes(id));

@@ -18,6 +18,7 @@ export interface DataFlow {
   readonly holders: readonly number[];
 }
 
+/** The bytes that each node stores now, and those that a plan would add to it. */
 export class DataLayout {
   readonly #plan: ShardPlan;
   readonly #flows = new Map<number, DataFlow[]>();
@@ -112,6 +113,7 @@ function countByOwner(
   return counts;
 }
 
-function sumOf<T>(items: readonly T[], valueOf: (item: T) => number): number {
+/** Adds up one number for each item. */
+export function sumOf<T>(items: readonly T[], valueOf: (item: T) => number): number {
   return items.reduce((sum, item) => sum + valueOf(item), 0);
 }

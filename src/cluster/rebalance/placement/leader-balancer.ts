@@ -4,7 +4,6 @@
 import { invariant } from "../../../base/invariant.ts";
 import { SYSTEM_SHARD } from "../../../storage/ownership.ts";
 import { membersOf } from "../../../raft/conf-change.ts";
-import { isLagExcessive } from "../../membership/member-lags.ts";
 import { hasCaughtUp } from "../../membership/membership-rules.ts";
 import type { Identity } from "../../data-dir/identity.ts";
 import type { Heartbeats } from "../../heartbeats.ts";
@@ -251,9 +250,10 @@ export class LeaderBalancer {
   #rankIn(counts: ReadonlyMap<number, number>): number {
     const { nodeId } = this.#deps.identity;
     const own = counts.get(nodeId) ?? 0;
-    let before = 0;
-    for (const [id, count] of counts) if (count > own || (count === own && id < nodeId)) before++;
-    return before;
+    const ahead = [...counts].filter(
+      ([id, count]) => count > own || (count === own && id < nodeId),
+    );
+    return ahead.length;
   }
 
   /**
@@ -274,12 +274,7 @@ export class LeaderBalancer {
       // A follower that is receiving a snapshot catches up soonest from this leader's log. A
       // transfer that is only queued here starts sooner on another leader.
       if (shard.transfers.isSending && !this.#isDrained) continue;
-      const late = new Set(
-        lags
-          .list()
-          .filter(isLagExcessive)
-          .map(({ nodeId }) => nodeId),
-      );
+      const late = lags.lagging();
       const transferTargets = replica.conf.voters.filter((node) => {
         const progress = node === replica.nodeId ? null : replica.progressOf(node);
         if (!progress || late.has(node) || !hasCaughtUp(progress, replica.lastIndex)) return false;

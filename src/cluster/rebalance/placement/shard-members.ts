@@ -5,7 +5,6 @@ import { maySplitOff } from "../../../commands/internal/split-shard.ts";
 import { membersOf } from "../../../raft/conf-change.ts";
 import type { ElectionCause, ConfState, ConfStep } from "../../../raft/types.ts";
 import { keepsLiveQuorum } from "../../membership/live-quorum.ts";
-import { isLagExcessive } from "../../membership/member-lags.ts";
 import {
   hasSurplusVoter,
   transferTargetOf,
@@ -156,12 +155,7 @@ export class ShardMembers {
       lastIndex,
       progress,
       down: new Set(quiet.map(({ id }) => id)),
-      lagging: new Set(
-        lags
-          .list()
-          .filter(isLagExcessive)
-          .map(({ nodeId }) => nodeId),
-      ),
+      lagging: lags.lagging(),
       sick: new Set(others.filter((id) => this.#deps.sickness.isUnfit(id))),
       indexing: new Set(others.filter((id) => this.#deps.heartbeats.lacksIndexes(id))),
       replaced: new Set(),

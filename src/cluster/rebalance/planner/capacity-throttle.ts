@@ -77,7 +77,7 @@ export class CapacityThrottle {
     if (replica.conf === this.#conf || replica.leader === 0) return false;
     this.#conf = replica.conf;
     const before = this.#hosts;
-    const eligible = members.ids().filter((id) => members.failureDomainOf(id).isReplica !== true);
+    const eligible = members.ids().filter((id) => !members.isReadReplica(id));
     this.#hosts = countHosts(eligible, members.failureDomainOf);
     return this.#hosts > Math.max(before, policy.replicationFactor ?? Infinity);
   }

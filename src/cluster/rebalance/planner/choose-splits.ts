@@ -10,6 +10,7 @@ import {
   type ShardPlan,
   type SlotRange,
   withSplit,
+  slotsIn,
 } from "../shard-plan.ts";
 
 /** How to divide the slots of shards. */
@@ -84,8 +85,7 @@ function equalParts(
   count: number,
   weights: Float64Array | undefined,
 ): SlotRange[][] {
-  const slots: number[] = [];
-  for (const [first, last] of ranges) for (let slot = first; slot <= last; slot++) slots.push(slot);
+  const slots = slotsIn(ranges);
   const weightAt = (at: number): number => weights?.[slots[at]!] ?? 1;
   let weightLeft = slots.reduce((sum, _, at) => sum + weightAt(at), 0);
   const parts: SlotRange[][] = [];

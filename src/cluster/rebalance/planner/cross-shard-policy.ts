@@ -51,7 +51,7 @@ export class CrossShardPolicy {
 
   #pairs(): SlotPair[] {
     const { loadStats } = this.#deps;
-    const use = loadStats.clusterKeyUse();
+    const use = loadStats.clusterKeyUse(false);
     return use.pairs.length === 0 ? [] : relatedPairsOf(use, loadStats.demand().loads);
   }
 

@@ -30,10 +30,14 @@ interface StoredUse {
   readonly age: number;
 }
 
+interface CrossSlotHistoryDeps {
+  readonly environment: NodeEnvironment;
+  readonly shards: LocalShards;
+  readonly logs: ShardLogs;
+}
+
 export class CrossSlotHistory {
-  readonly #environment: NodeEnvironment;
-  readonly #shards: LocalShards;
-  readonly #logs: ShardLogs;
+  readonly #deps: CrossSlotHistoryDeps;
   readonly #name: string;
   readonly #periodsKept: number;
   /** A use that this node has seen, and that the stored record may not cover. */
@@ -43,15 +47,8 @@ export class CrossSlotHistory {
   #text = "";
   #commands = 0;
 
-  constructor(
-    environment: NodeEnvironment,
-    shards: LocalShards,
-    logs: ShardLogs,
-    kind: CrossSlotKind,
-  ) {
-    this.#environment = environment;
-    this.#shards = shards;
-    this.#logs = logs;
+  constructor(deps: CrossSlotHistoryDeps, kind: CrossSlotKind) {
+    this.#deps = deps;
     this.#name = `cross-slot-${kind}`;
     this.#periodsKept = PERIODS_KEPT[kind];
   }
@@ -77,7 +74,7 @@ export class CrossSlotHistory {
     this.#commands = isNew ? 0 : this.#commands + commands;
     this.#text = text;
     const stored = decode(text);
-    const sinceMs = this.#environment.clock.wallMs();
+    const sinceMs = this.#deps.environment.clock.wallMs();
     // The record may come from a node whose clock is ahead, so a future time is not due.
     const isDue = stored !== null && sinceMs - stored.sinceMs >= limits.crossSlotPeriodMs;
     if (this.#unsaved !== null) {
@@ -93,16 +90,16 @@ export class CrossSlotHistory {
   #save(use: StoredUse | null): void {
     const args = argsOf(["", this.#name, use === null ? "" : JSON.stringify(use), this.#text]);
     this.#isSaving = true;
-    this.#logs
+    this.#deps.logs
       .run(SYSTEM_SHARD, systemSetCommand, args, SYSTEM_DATABASE)
       .finally(() => {
         this.#isSaving = false;
       })
-      .catch(this.#environment.onFatal);
+      .catch(this.#deps.environment.onFatal);
   }
 
   #read(): string {
-    return readSystemValue(this.#shards.system.replica.keyspace, this.#name) ?? "";
+    return readSystemValue(this.#deps.shards.system.replica.keyspace, this.#name) ?? "";
   }
 }
 

@@ -98,10 +98,7 @@ export class JoiningNodes {
   #shouldWait(id: number): boolean {
     const { shards, members, loadStats, policy } = this.#deps;
     const { keyspace } = shards.system.replica;
-    if (
-      !shards.system.replica.conf.learners.includes(id) ||
-      members.failureDomainOf(id).isReplica === true
-    )
+    if (!shards.system.replica.conf.learners.includes(id) || members.isReadReplica(id))
       return false;
     const { plan } = shards;
     const isSplitting = pendingSplitsOf(plan).some(({ splitFrom }) => splitFrom === SYSTEM_SHARD);
@@ -122,7 +119,7 @@ export class JoiningNodes {
     const { voters, learners } = shards.system.replica.conf;
     const liveness = quorum.liveness();
     const isUsable = (id: number): boolean =>
-      liveness.isResponsive(id) && members.failureDomainOf(id).isReplica !== true;
+      liveness.isResponsive(id) && !members.isReadReplica(id);
     const up = voters.filter(isUsable);
     const missing =
       (policy.replicationFactor ?? Infinity) - countHosts(up, members.failureDomainOf);

@@ -141,7 +141,9 @@ export class LoadStats {
       ...this.#costs,
       commands: Math.round(commands),
       crossSlotCommands: Math.round(crossSlotCommands),
-      slots: [...slots].flatMap(([slot, rate]) => [slot, Math.round(rate)]),
+      slots: [...slots]
+        .toSorted((left, right) => right[1] - left[1])
+        .flatMap(([slot, rate]) => [slot, Math.round(rate)]),
       isMapped: this.loads.isMapped,
       keyUse,
     };
@@ -154,10 +156,10 @@ export class LoadStats {
     return operations > 0 && this.clusterKeyUse().crossShardOperations > 0;
   }
 
-  /** Returns how the clients of all nodes use keys together. */
-  clusterKeyUse(): KeyUse {
+  /** Returns how the clients of all nodes use keys together. See {@link KeyUseStats.report}. */
+  clusterKeyUse(forecasts = true): KeyUse {
     const received = this.#deps.members.ids().flatMap((id) => this.#recentLoadOf(id)?.keyUse ?? []);
-    return sumOfKeyUses([this.keyUse.report(), ...received]);
+    return sumOfKeyUses([this.keyUse.report(forecasts), ...received]);
   }
 
   onLoad(from: number, load: NodeLoad): void {

@@ -58,10 +58,9 @@ export class ShardingPolicy {
 
   constructor(deps: ShardingPolicyDeps) {
     this.#deps = deps;
-    const { environment, shards, logs } = deps;
     this.crossSlotUse = {
-      related: new CrossSlotHistory(environment, shards, logs, "related"),
-      bulk: new CrossSlotHistory(environment, shards, logs, "bulk"),
+      related: new CrossSlotHistory(deps, "related"),
+      bulk: new CrossSlotHistory(deps, "bulk"),
     };
   }
 
@@ -87,7 +86,7 @@ export class ShardingPolicy {
     if (replicationFactor === null || replicationFactor === (plan.copies ?? Infinity)) return plan;
     const { copies: before, ...rest } = plan;
     if (replicationFactor === Infinity) return rest;
-    const voting = members.ids().filter((id) => members.failureDomainOf(id).isReplica !== true);
+    const voting = members.ids().filter((id) => !members.isReadReplica(id));
     return before === undefined && countHosts(voting, members.failureDomainOf) <= replicationFactor
       ? plan
       : { ...plan, copies: replicationFactor };
@@ -119,9 +118,7 @@ export class ShardingPolicy {
     const members = this.#deps.members.ids();
     const newest = isRecent ? [Math.max(...members)] : [];
     const nodes = [...loadStats.nodes().map(({ id }) => id), ...newest].filter(
-      (id) =>
-        this.#deps.members.failureDomainOf(id).isReplica !== true &&
-        plan.drained?.includes(id) !== true,
+      (id) => !this.#deps.members.isReadReplica(id) && plan.drained?.includes(id) !== true,
     );
     if (countHosts(nodes, this.#deps.members.failureDomainOf) <= replicationFactor) return false;
     return !this.decidesFirstSplit || this.#reasonToStay(this.sizeView(plan)) === null;
@@ -175,10 +172,7 @@ export class ShardingPolicy {
     const { members, loadStats } = this.#deps;
     const eligible = loadStats
       .nodes()
-      .filter(
-        ({ id }) =>
-          members.failureDomainOf(id).isReplica !== true && plan.drained?.includes(id) !== true,
-      );
+      .filter(({ id }) => !members.isReadReplica(id) && plan.drained?.includes(id) !== true);
     return {
       plan,
       members: members.ids(),

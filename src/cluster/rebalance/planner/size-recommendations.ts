@@ -6,6 +6,7 @@ import { bytesText } from "../../../base/sizes.ts";
 import { SLOT_COUNT } from "../../../base/slot.ts";
 import { SYSTEM_SHARD } from "../../../storage/ownership.ts";
 import type { NodeCapacity } from "../../../transport/generated/messages.ts";
+import { sumOf } from "../placement/data-layout.ts";
 import { placeReplicas, eligibleNodesOf, DEFAULT_WEIGHT } from "../placement/place-replicas.ts";
 import { countHosts, type FailureDomainOf } from "../placement/failure-domains.ts";
 import {
@@ -81,10 +82,7 @@ export function totalBytesOf(view: SizeView): number {
 
 /** Whether one shard with all data could double in size before it is split. */
 export function fitsInOneShard(view: SizeView): boolean {
-  const permille = view.plan.shards.reduce(
-    (sum, { id }) => sum + view.sizeOf(id).addressedPermille,
-    0,
-  );
+  const permille = sumOf(view.plan.shards, ({ id }) => view.sizeOf(id).addressedPermille);
   return permille * 2 < SPLIT_PERMILLE && totalBytesOf(view) * 2 < view.splitBytes;
 }
 
@@ -279,9 +277,7 @@ function highestShareRatio(view: SizeView, plan: ShardPlan): number {
     const size = held.reduce((sum, shard) => sum + plannedSize(shard), 0);
     return { size, weight: known.get(id) ?? DEFAULT_WEIGHT };
   });
-  const mean =
-    nodes.reduce((sum, { size }) => sum + size, 0) /
-    nodes.reduce((sum, { weight }) => sum + weight, 0);
+  const mean = sumOf(nodes, ({ size }) => size) / sumOf(nodes, ({ weight }) => weight);
   return Math.max(...nodes.map(({ size, weight }) => size / weight)) / mean;
 }
 

@@ -67,7 +67,8 @@ export class SlotLoads {
     for (let slot = 0; slot < SLOT_COUNT; slot++) {
       if (this.#counts[slot]! * SLOT_COUNT > this.#commands * HOT_SLOT_RATIO) hot.push(slot);
     }
-    hot.sort((left, right) => this.#counts[right]! - this.#counts[left]!).splice(HOT_SLOTS_MAX);
+    if (hot.length > HOT_SLOTS_MAX)
+      hot.sort((left, right) => this.#counts[right]! - this.#counts[left]!).splice(HOT_SLOTS_MAX);
     return {
       commands: this.commands,
       crossSlotCommands: this.#crossSlot / seconds,

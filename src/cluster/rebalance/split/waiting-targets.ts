@@ -43,8 +43,7 @@ export class WaitingTargets {
     const source = this.#sourceOf(target);
     if (source === null) return false;
     const nowMs = this.#environment.clock.monotonicMs();
-    const wait = this.#waits.get(target.id) ?? { sourceIndex: -1, sinceMs: 0, messages: [] };
-    this.#waits.set(target.id, wait);
+    const wait = this.#waits.getOrInsert(target.id, { sourceIndex: -1, sinceMs: 0, messages: [] });
     if (wait.sourceIndex !== source.appliedIndex) {
       [wait.sourceIndex, wait.sinceMs] = [source.appliedIndex, nowMs];
     }

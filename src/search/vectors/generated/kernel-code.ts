@@ -1,4 +1,4 @@
-// Generated from kernel.as by tools/vector-kernel.mjs. Do not edit.
+// Generated from kernel.as by tools/kernels.mjs. Do not edit.
 // Source: 270318710cc6124b43a802cd91ab67c10d5d7ff54c4b497390eb41a663443608
 
 /** The WebAssembly module, in Base64. */

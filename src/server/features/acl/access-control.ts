@@ -135,7 +135,7 @@ export class AccessControl implements FeaturePart, Users {
     const { connection, state } = session;
     this.#refused.delete(session);
     const { provedName = "" } = connection;
-    const proved = this.find(Buffer.from(provedName).toString("latin1"));
+    const proved = this.find(provedName && Buffer.from(provedName).toString("latin1"));
     if (proved?.isOn === true) state.setUser(proved, true);
     else if (provedName !== "" && this.#isLoaded) this.#refuse(session);
     else state.setUser(this.defaultUser, this.isOpen);
@@ -219,6 +219,7 @@ export class AccessControl implements FeaturePart, Users {
 
   #verifyPassword(name: string, password: Uint8Array): AclUser | null {
     const user = this.find(name);
+    if (user?.isOn === true && user.needsNoPassword) return user;
     // Hash the password for unknown users too, so that timing does not reveal which users exist.
     const accepts = (user ?? this.defaultUser).accepts(password);
     return user !== undefined && accepts ? user : null;

@@ -1,7 +1,7 @@
 // Slows down password guessing. Replies to wrong passwords are delayed exponentially, and each
 // address may have only a few such replies pending. A correct password is otherwise answered
 // without delay.
-import { createHash } from "node:crypto";
+import { hash } from "node:crypto";
 import { isIPv6 } from "node:net";
 import { limits } from "../../../base/limits/limits.ts";
 
@@ -64,14 +64,16 @@ export class LoginGuard {
     nowMs: number,
   ): DelayedReply | "refuse" | null {
     const source = sourceOf(remote);
-    // Hash the name, because it is untrusted and may be long.
-    const name = digestOf(Buffer.from(user, "latin1"));
+    // The name is untrusted, so a long one is hashed. Neither form is a prefix of another name's.
+    const name =
+      user.length <= 40 ? `${user.length}:${user}` : digestOf(Buffer.from(user, "latin1"));
     const pair = `${source} ${name}`;
     const known = this.#known.get(pair);
     const counter = known ?? this.#addresses.get(source);
-    const guess = digestOf(Buffer.concat([Buffer.from(name), password]));
-    const isRepeated = counter?.tried.has(guess) === true;
     const isFull = counter !== undefined && counter.pending >= limits.loginGuessesMax;
+    const guess =
+      isCorrect && !isFull ? "" : digestOf(Buffer.concat([Buffer.from(name), password]));
+    const isRepeated = counter?.tried.has(guess) === true;
     if (isFull && !isRepeated) return "refuse";
     if (isCorrect) {
       remember(this.#known, pair, known ?? { tried: new Set(), lastMs: nowMs, pending: 0 });
@@ -94,7 +96,7 @@ export class LoginGuard {
 }
 
 function digestOf(bytes: Uint8Array): string {
-  return createHash("sha256").update(bytes).digest("base64");
+  return hash("sha256", bytes, "base64");
 }
 
 /** Records a wrong password, after forgetting failures that have expired. */
@@ -127,7 +129,8 @@ function remember(all: Map<string, Failures>, name: string, failures: Failures):
 function sourceOf(remote: string): string {
   const colon = remote.lastIndexOf(":");
   const address = colon < 0 ? remote : remote.slice(0, colon);
-  if (!isIPv6(address) || address.includes(".")) return address.replace(/^::ffff:/i, "");
+  if (!address.includes(":")) return address;
+  if (address.includes(".") || !isIPv6(address)) return address.replace(/^::ffff:/i, "");
   const [start = "", end] = address.split("::");
   const groups = start.split(":").filter((group) => group !== "");
   const last = end === undefined ? [] : end.split(":").filter((group) => group !== "");

@@ -28,8 +28,7 @@ export class SetupGate {
   delays(session: Session, entry: CommandEntry, args: Args): boolean {
     if (isOwnClient(session.state) || this.#expired.has(session)) return false;
     if (!this.#needsUsers(session, entry, args)) return false;
-    session.holds.hold();
-    session.holds.keepReading();
+    session.holds.hold(true);
     if (this.#held.has(session)) return true;
     const giveUp = (): void => {
       // Clients subscribe again after a lost connection, but not after an error.

@@ -1,6 +1,6 @@
 // An ACL user with its credentials and permissions. It is built from rules, and is not modified
 // once it is in use.
-import { createHash, timingSafeEqual } from "node:crypto";
+import { hash as digestOf, timingSafeEqual } from "node:crypto";
 import { invariant } from "../../../base/invariant.ts";
 import type { CommandTable } from "../../../commands/table.ts";
 import { argsOf } from "../../../resp/args-builder.ts";
@@ -19,7 +19,7 @@ const NO_SUCH_PASSWORD = "The password you are trying to remove from the user do
 /** Returns the SHA-256 of a password in hexadecimal. A string is interpreted as latin1. */
 export function hashPassword(password: string | Uint8Array): string {
   const bytes = typeof password === "string" ? Buffer.from(password, "latin1") : password;
-  return createHash("sha256").update(bytes).digest("hex");
+  return digestOf("sha256", bytes, "hex");
 }
 
 /** Returns a rule for use in an error message, with any password redacted. */

@@ -1,5 +1,6 @@
 // KV.BACKUP, the internal commands through which `kvorum backup` reads from nodes. See
 // docs/internals/backups.md.
+import { bufferPool } from "../../../base/buffer-pool.ts";
 import { viewOf } from "../../../base/bytes.ts";
 import { codeOf, DbError } from "../../../base/errors.ts";
 import { limits } from "../../../base/limits/limits.ts";
@@ -85,6 +86,7 @@ function write(done: BackupResult, reply: ReplyWriter): void {
   else {
     const bytes = done instanceof Uint8Array ? done : Buffer.from(JSON.stringify(done));
     reply.bulk(bytes, viewOf(bytes), 0, bytes.length);
+    bufferPool.release(bytes);
   }
 }
 

@@ -3,22 +3,24 @@
 import { slotOf } from "../../../base/slot.ts";
 import type { DataCommand, BlockingSpec, CommandContext } from "../../../commands/command.ts";
 import { appliedCommands } from "../../../commands/internal/applied-commands.ts";
-import { argsOf, argumentsOf } from "../../../resp/args-builder.ts";
+import { ArgsBuilder, argsOf, argumentsOf } from "../../../resp/args-builder.ts";
 import type { Timer } from "../../../platform/clock.ts";
 import type { Args } from "../../../resp/args.ts";
 import type { ReplyRecipient, ReplyWriter } from "../../../resp/reply-writer.ts";
 import { unlessCorrupt } from "../../../storage/disk/value-log.ts";
 import { RawReplyTarget } from "../../core/backend.ts";
 import type { CommandEntry } from "../../core/command-entry.ts";
-import type { LateReply } from "../../core/deferred-replies.ts";
+import { deferReply, type LateReply } from "../../core/deferred-replies.ts";
 import type { Session } from "../../core/session.ts";
 import type { Alarm } from "./alarm.ts";
 import type { Failure } from "../../../replica/outcome.ts";
 
 const EXISTS = appliedCommands.byName("exists")!;
-
-/** Writes the reply to a blocked command, after which its session resumes. */
-export type DeferredReply = (write: LateReply) => void;
+const NO_SLOTS: ReadonlySet<number> = new Set();
+/** These hold short arguments during the first attempt, because allocating a copy is slow. */
+const spareBuilders: ArgsBuilder[] = [];
+const SPARE_BUILDERS_MAX = 256;
+const BUILDER_BYTES = 512;
 
 /** A blocking command that has not found any data yet. */
 export class BlockedClient {
@@ -29,9 +31,12 @@ export class BlockedClient {
   readonly database: number;
   /** The command's arguments. They are replaced when arguments such as `$` have been resolved. */
   args: Args;
-  readonly respond: DeferredReply;
-  /** The distinct slots of its keys. */
-  readonly slots: ReadonlySet<number>;
+  /** Writes the reply, after which the session resumes. */
+  readonly respond: (write: LateReply) => void;
+  /** The distinct slots of its keys. Empty during a first attempt that is expected to find data. */
+  slots: ReadonlySet<number> = NO_SLOTS;
+  /** The monotonic time at which the command times out. */
+  readonly endMs: number;
   timer: Timer | null = null;
   /** Whether the passage of time can unblock the command. See `BlockingSpec.readyAt`. */
   readonly isTimed: boolean;
@@ -80,30 +85,64 @@ export class BlockedClient {
   fallbackReply: ((reply: ReplyWriter) => void) | null = null;
   /** Whether the command has been answered or its client has disconnected. */
   isFinished = false;
+  #builder: ArgsBuilder | null = null;
 
-  constructor(
-    session: Session,
-    entry: CommandEntry,
-    args: Args,
-    respond: DeferredReply,
-    alarm: Alarm,
-  ) {
+  constructor(session: Session, entry: CommandEntry, args: Args, alarm: Alarm) {
     this.session = session;
     this.entry = entry;
     this.command = entry.data!;
     this.spec = this.command.waits!;
     this.database = session.state.database;
-    this.args = args;
-    this.respond = respond;
+    if (args.span <= BUILDER_BYTES) {
+      this.#builder = spareBuilders.pop() ?? new ArgsBuilder(Buffer.allocUnsafeSlow(BUILDER_BYTES));
+      this.#builder.begin(args.count, args.span);
+      this.#builder.addArguments(args, 1);
+    }
+    this.args = this.#builder?.args ?? args.copy();
+    this.respond = deferReply(session, true);
     this.alarm = alarm;
     this.isTimed = this.spec.readyAt !== undefined && (this.spec.isTimed?.(args) ?? true);
-    const { first, last } = this.spec.keys(args);
     this.isWorker = this.command.group === "list" && session.worker?.isWorker === true;
+    const ms = this.spec.timeoutMs(args);
+    this.endMs = ms === Infinity ? ms : session.server.clock.monotonicMs() + ms;
+  }
+
+  end(): void {
+    this.isFinished = true;
+    this.timer?.cancel();
+    this.alarm.clear();
+    this.session.holds.blocked = false;
+    this.#releaseBuilder();
+  }
+
+  #releaseBuilder(): void {
+    if (this.#builder !== null && spareBuilders.length < SPARE_BUILDERS_MAX)
+      spareBuilders.push(this.#builder);
+    this.#builder = null;
+  }
+
+  prepareToWait(): void {
+    if (this.#builder !== null) this.args = this.args.copy();
+    this.#releaseBuilder();
+    const { args } = this;
+    const { first, last } = this.spec.keys(args);
     const slots = new Set<number>();
     for (let index = first; index <= last; index++) {
       slots.add(slotOf(args.view, args.offset(index), args.length(index)));
     }
     this.slots = slots;
+  }
+
+  /** Whether the command would find data in the locally applied state. */
+  get hasLocalData(): boolean {
+    const { database, spec, args, slots } = this;
+    const { backend } = this.session.server;
+    if (!backend.isSharded) return isReady(spec, backend.localContext(database), args);
+    for (const slot of slots) {
+      if (!backend.hasReplica(slot)) continue;
+      if (isReady(spec, backend.localContext(database, slot), args)) return true;
+    }
+    return false;
   }
 
   /** Whether the last attempt has failed in an outage, for whose end the client waits. */
@@ -172,9 +211,10 @@ export class Attempts extends RawReplyTarget {
 
   /** Registers an attempt and returns its sequence number. */
   begin(waiter: BlockedClient): number {
-    const sequence = this.#next++;
-    this.#open.set(sequence, waiter);
-    return sequence;
+    waiter.attempt = this.#next++;
+    waiter.session.holds.isAttempting = true;
+    this.#open.set(waiter.attempt, waiter);
+    return waiter.attempt;
   }
 
   failReply(sequence: number, failure: Failure): void {
@@ -210,7 +250,7 @@ export function timeOut(reply: ReplyWriter): void {
 }
 
 /** If the data is corrupt, the client counts as ready, so that its next attempt gets the error. */
-export function isReady(spec: BlockingSpec, context: CommandContext, args: Args): boolean {
+function isReady(spec: BlockingSpec, context: CommandContext, args: Args): boolean {
   return unlessCorrupt(() => spec.isReady(context, args)) ?? true;
 }
 

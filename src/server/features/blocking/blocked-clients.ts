@@ -1,5 +1,6 @@
 // Manages the clients in blocking commands. They are woken, in order of arrival, by the log entries
 // that this node applies.
+import { equalBytes, latin1 } from "../../../base/bytes.ts";
 import type { CommandContext } from "../../../commands/command.ts";
 import { appliedCommands } from "../../../commands/internal/applied-commands.ts";
 import {
@@ -19,7 +20,7 @@ import {
   type FinalDispatch,
   type FeaturePart,
 } from "../../core/feature.ts";
-import { deferReply, type LateReply } from "../../core/deferred-replies.ts";
+import type { LateReply } from "../../core/deferred-replies.ts";
 import { WORKER_RETRY_MS } from "../../core/python-workers.ts";
 import { logsReads, readContextOf, readModeOf } from "../../core/reads.ts";
 import { DEFAULT_READ_CONSISTENCY } from "../../../replica/reads/read-consistency.ts";
@@ -27,7 +28,7 @@ import type { RespServer } from "../../core/resp-server.ts";
 import { isKvorumLibrary } from "../../core/session-state.ts";
 import type { Session } from "../../core/session.ts";
 import { Alarm, TIMER_MS_MAX } from "./alarm.ts";
-import { Attempts, BlockedClient, isReady, readyAt, timeOut } from "./blocked-client.ts";
+import { Attempts, BlockedClient, readyAt, timeOut } from "./blocked-client.ts";
 import { errorCodeIn } from "../../../resp/error-replies.ts";
 import { unlessCorrupt } from "../../../storage/disk/value-log.ts";
 
@@ -37,6 +38,7 @@ const NONE_EXISTS = Buffer.from(":0\r\n");
 const ERROR_TYPE = 0x2d;
 /** The error for CLIENT UNBLOCK with ERROR, and for server shutdown. */
 const UNBLOCKED = "UNBLOCKED client unblocked via CLIENT UNBLOCK";
+const STOPPING = "UNBLOCKED the node is shutting down, and the command has not run";
 
 /**
  * The blocked clients of one server.
@@ -97,9 +99,7 @@ export class BlockedClients implements FeaturePart {
     for (const { spec, args, database } of this.#bySession.values()) {
       if (endingOnly && spec.endsOnWrongType !== true) continue;
       const { first, last } = spec.keys(args);
-      for (let index = first; index <= last; index++) {
-        keys.add(`${database} ${Buffer.from(args.bytesAt(index)).toString("latin1")}`);
-      }
+      for (let index = first; index <= last; index++) keys.add(`${database} ${args.text(index)}`);
     }
     return keys.size;
   }
@@ -126,33 +126,25 @@ export class BlockedClients implements FeaturePart {
     const currentContext = (): CommandContext | null =>
       readContextOf(session, entry.data!, args, mode);
     const spec = entry.data!.waits!;
-    const resolvedArgs =
-      spec.resolve === undefined ? args.copy() : spec.resolve(currentContext, args);
+    const resolvedArgs = spec.resolve?.(currentContext, args) ?? args;
     const alarm = new Alarm(this.#server.scheduler, () => this.#onAlarm(waiter));
-    const waiter: BlockedClient = new BlockedClient(
-      session,
-      entry,
-      resolvedArgs,
-      deferReply(session),
-      alarm,
-    );
+    const waiter: BlockedClient = new BlockedClient(session, entry, resolvedArgs, alarm);
     this.#bySession.set(session, waiter);
-    this.#server.parts.setEnabled(this, true);
     holds.blocked = true;
     session.meter?.stopTiming();
-    holds.keepReading();
-    this.#watch(waiter);
-    this.#startTimer(waiter, spec.timeoutMs(resolvedArgs));
     // If the current state is not known locally, only an attempt can find it out.
-    if (waiter.nextInquiry() !== null || this.#mustAttempt(waiter, currentContext()))
+    const context = waiter.nextInquiry() === null ? currentContext() : null;
+    const hasData = context !== null && spec.isReady(context, waiter.args);
+    // Most attempts then succeed, and need neither signals nor a timer.
+    if (!hasData || waiter.isWorker) this.#startWaiting(waiter);
+    if (context === null || hasData || this.#mayHaveEffect(waiter, context))
       this.#attempt(waiter, true);
     else waiter.hasChecked = true;
     return Dispatch.done;
   }
 
-  /** Whether a newly blocked command may find data immediately, or may have another effect. */
-  #mustAttempt({ spec, args, isTimed }: BlockedClient, context: CommandContext | null): boolean {
-    if (context === null || spec.isReady(context, args)) return true;
+  /** Whether a newly blocked command needs an attempt although it has no data. */
+  #mayHaveEffect({ spec, args, isTimed }: BlockedClient, context: CommandContext): boolean {
     // Do not rely on the read time, which does not advance while nothing is written.
     if (spec.writesBeforeBlocking?.(context, args, this.#server.clock.wallMs()) === true)
       return true;
@@ -207,7 +199,7 @@ export class BlockedClients implements FeaturePart {
     for (const session of [...this.#bySession.keys()]) {
       const { state, openOperations } = session;
       const needsReply = state.isInProcess || isKvorumLibrary(state) || openOperations > 1;
-      if (error !== undefined || needsReply) this.unblock(session, true, error);
+      if (error !== undefined || needsReply) this.unblock(session, true, error ?? STOPPING);
       else this.onInputEnded(session);
     }
   }
@@ -246,7 +238,7 @@ export class BlockedClients implements FeaturePart {
     for (const waiter of waiters) {
       if (waiter.attempt !== -1) {
         this.#noteMissedChange(waiter);
-      } else if (this.#isReady(waiter)) {
+      } else if (waiter.hasLocalData) {
         this.#attemptFor(slot, waiter);
         return;
       } else if (waiter.isTimed) {
@@ -305,53 +297,29 @@ export class BlockedClients implements FeaturePart {
     if (waiter.startRound !== this.#round) waiter.needsRetry = true;
   }
 
-  /** Whether the command would find data in the locally applied state. */
-  #isReady({ database, spec, args, slots }: BlockedClient): boolean {
-    const { backend } = this.#server;
-    if (!backend.isSharded) return isReady(spec, backend.localContext(database), args);
-    for (const slot of slots) {
-      if (!backend.hasReplica(slot)) continue;
-      if (isReady(spec, backend.localContext(database, slot), args)) return true;
-    }
-    return false;
-  }
-
   /** @param isFirst The attempt is made during the input batch of its command. */
   #attempt(waiter: BlockedClient, isFirst = false): void {
     const attempts = this.#attemptsOf(waiter);
-    const { command, database, args } = waiter;
-    const isWrite = command.flags.includes("write");
+    const { command, database, args, session } = waiter;
     waiter.alarm.clear();
     waiter.needsRetry = false;
     waiter.dueSinceRound = Infinity;
     waiter.failure = null;
-    waiter.attempt = attempts.begin(waiter);
-    waiter.session.holds.isAttempting = true;
+    const attempt = attempts.begin(waiter);
     // An idle worker only reads, so that no pop has an unknown outcome if the quorum is lost.
-    waiter.isProbing = isFirst && waiter.isWorker && !this.#isReady(waiter);
+    waiter.isProbing = isFirst && waiter.isWorker && !waiter.hasLocalData;
     const inquiry = waiter.nextInquiry();
     waiter.isResolvingArgs = inquiry !== null;
     // Queries go to the leader, because this node may have no replica.
     const query = waiter.isQueryingType
       ? { command: TYPE, args: argsOf(["TYPE", args.bytesAt(1)]) }
       : inquiry;
-    if (query !== null) {
-      const { attempt } = waiter;
-      const { backend } = this.#server;
-      backend.submit(
-        query.command,
-        logsReads(waiter.session),
-        database,
-        query.args,
-        attempts,
-        attempt,
-      );
-      return;
-    }
-    if (isWrite) waiter.session.state.writtenSlots.note(command, args);
-    else if (this.#attemptLocally(waiter, isFirst)) return;
-    const isLogged = isWrite || logsReads(waiter.session);
-    this.#server.backend.submit(command, isLogged, database, args, attempts, waiter.attempt);
+    const isWrite = query === null && waiter.entry.isWrite;
+    if (isWrite) session.state.writtenSlots.note(command, args);
+    else if (query === null && this.#attemptLocally(waiter, isFirst)) return;
+    const sent = query ?? waiter;
+    const isLogged = isWrite || logsReads(session);
+    this.#server.backend.submit(sent.command, isLogged, database, sent.args, attempts, attempt);
   }
 
   /** Runs the attempt of a read on the local data. Returns false if it must be submitted. */
@@ -360,7 +328,7 @@ export class BlockedClients implements FeaturePart {
     const context = isStale || isFirst ? readContextOf(session, command, args) : null;
     if (context === null) return false;
     const writer = this.#writer;
-    writer.protocol = session.protocol;
+    writer.reset(session.protocol);
     const isCorrupt = unlessCorrupt(() => command.apply(context, args, writer)) === null;
     const reply = writer.take();
     if (isCorrupt) return false;
@@ -391,7 +359,7 @@ export class BlockedClients implements FeaturePart {
     waiter.session.holds.isAttempting = false;
     if (waiter.isProbing && NONE_EXISTS.equals(reply)) {
       waiter.isProbing = waiter.isResolvingArgs = false;
-      this.#settle(waiter, this.#emptyReplyOf(waiter));
+      this.#settle(waiter, this.#emptyReplyOf(waiter).take());
       return;
     }
     if (waiter.isResolvingArgs && !waiter.isFinished) {
@@ -399,9 +367,9 @@ export class BlockedClients implements FeaturePart {
       return;
     }
     waiter.hasChecked = true;
-    const { slots, isQueryingTime } = waiter;
+    const { isQueryingTime } = waiter;
     const isOfType = waiter.isQueryingType || isWrongType(reply);
-    for (const slot of slots) if (this.#busy.get(slot) === waiter) this.#busy.delete(slot);
+    for (const slot of waiter.slots) if (this.#busy.get(slot) === waiter) this.#busy.delete(slot);
     if (!waiter.isFinished) {
       const foundNothing = isQueryingTime
         ? this.#setAlarm(waiter, reply)
@@ -409,22 +377,25 @@ export class BlockedClients implements FeaturePart {
       if (!foundNothing) this.#forward(waiter, reply);
       else if (waiter.fallbackReply !== null) this.#finish(waiter, waiter.fallbackReply);
       else if (waiter.inputEnded) waiter.session.destroy();
-      else if (!isQueryingTime && !isOfType && this.#needsTime(waiter)) {
-        this.#queryWakeTime(waiter);
-        return;
+      else if (waiter.slots.size === 0) {
+        this.#startWaiting(waiter);
+        waiter.needsRetry = true;
       }
     }
+    const { slots, isFinished } = waiter;
+    if (!isFinished && !isQueryingTime && !isOfType && this.#needsTime(waiter))
+      return this.#queryWakeTime(waiter);
     // There may be more data for this client or the next. Signal the slots instead of waking
     // clients now, because the current work must finish first.
     const { signals } = this.#server.backend;
-    if (waiter.needsRetry || waiter.isFinished) for (const slot of slots) signals.signal(slot);
+    if (waiter.needsRetry || isFinished) for (const slot of slots) signals.signal(slot);
     else if (!isOfType) this.#recheckLocally(waiter);
     // Make only this client due. A signal would make all others due, and two clients could wake
     // each other forever.
     if (waiter.isQueryingType) waiter.dueSinceRound = 0;
     // Recheck the slots for due clients. This is also needed if the node has gained a replica since
     // those clients were marked as due.
-    if (!waiter.isFinished) for (const slot of slots) this.#due.add(slot);
+    if (!isFinished) for (const slot of slots) this.#due.add(slot);
   }
 
   /**
@@ -454,10 +425,8 @@ export class BlockedClients implements FeaturePart {
     }
     waiter.isQueryingTime = true;
     waiter.startRound = -1;
-    waiter.attempt = attempts.begin(waiter);
-    waiter.session.holds.isAttempting = true;
     const args = readyInArguments(waiter.command, waiter.args);
-    backend.submit(readyInCommand, true, waiter.database, args, attempts, waiter.attempt);
+    backend.submit(readyInCommand, true, waiter.database, args, attempts, attempts.begin(waiter));
   }
 
   /** Sets the alarm from the reply to `#queryWakeTime`. Returns false if the reply is an error. */
@@ -474,7 +443,7 @@ export class BlockedClients implements FeaturePart {
    * data may already have been applied here.
    */
   #recheckLocally(waiter: BlockedClient): void {
-    if (!this.#isReady(waiter)) return;
+    if (!waiter.hasLocalData) return;
     for (const slot of waiter.slots) this.#server.backend.signals.signal(slot);
   }
 
@@ -513,14 +482,14 @@ export class BlockedClients implements FeaturePart {
       waiter.isQueryingType = spec.sourceType !== undefined && !suspectsOtherKey;
       return !suspectsOtherKey;
     }
-    return this.#emptyReplyOf(waiter).equals(reply);
+    const empty = this.#emptyReplyOf(waiter);
+    return empty.length === reply.length && equalBytes(empty.bytes, 0, reply, 0, reply.length);
   }
 
-  #emptyReplyOf({ session, spec }: BlockedClient): Buffer {
-    const writer = this.#writer;
-    writer.protocol = session.protocol;
-    spec.replyEmpty(writer);
-    return writer.take();
+  #emptyReplyOf({ session, spec }: BlockedClient): RespWriter {
+    this.#writer.reset(session.protocol);
+    spec.replyEmpty(this.#writer);
+    return this.#writer;
   }
 
   /** Ends the wait with the reply or the failure of the last attempt. */
@@ -548,12 +517,8 @@ export class BlockedClients implements FeaturePart {
   }
 
   #end(waiter: BlockedClient): void {
-    waiter.isFinished = true;
-    waiter.timer?.cancel();
-    waiter.alarm.clear();
-    waiter.session.holds.blocked = false;
+    waiter.end();
     this.#bySession.delete(waiter.session);
-    this.#server.parts.setEnabled(this, this.#bySession.size > 0);
     const { signals } = this.#server.backend;
     for (const slot of waiter.slots) {
       const waiters = this.#bySlot.get(slot)!;
@@ -561,24 +526,25 @@ export class BlockedClients implements FeaturePart {
       if (waiters.size === 0) this.#bySlot.delete(slot);
       signals.unwatch(slot);
     }
+    this.#server.parts.setEnabled(this, this.#bySlot.size > 0);
   }
 
-  #watch(waiter: BlockedClient): void {
-    const { signals } = this.#server.backend;
+  #startWaiting(waiter: BlockedClient): void {
+    const { backend, parts } = this.#server;
+    waiter.prepareToWait();
     for (const slot of waiter.slots) {
-      const waiters = this.#bySlot.get(slot);
-      if (waiters === undefined) this.#bySlot.set(slot, new Set([waiter]));
-      else waiters.add(waiter);
-      signals.watch(slot);
+      this.#bySlot.getOrInsertComputed(slot, () => new Set()).add(waiter);
+      backend.signals.watch(slot);
     }
+    parts.setEnabled(this, true);
+    if (waiter.endMs !== Infinity) this.#startTimer(waiter);
   }
 
-  #startTimer(waiter: BlockedClient, ms: number): void {
-    if (ms === Infinity) return;
-    const first = Math.min(ms, TIMER_MS_MAX);
-    waiter.timer = this.#server.scheduler.after(first, () => {
+  #startTimer(waiter: BlockedClient): void {
+    const ms = Math.max(0, Math.round(waiter.endMs - this.#server.clock.monotonicMs()));
+    waiter.timer = this.#server.scheduler.after(Math.min(ms, TIMER_MS_MAX), () => {
       waiter.timer = null;
-      if (ms > first) this.#startTimer(waiter, ms - first);
+      if (ms > TIMER_MS_MAX) this.#startTimer(waiter);
       else this.#stopWaiting(waiter, timeOut);
     });
   }
@@ -587,7 +553,7 @@ export class BlockedClients implements FeaturePart {
 /** Forwards a reply to the client, and counts an error as a failed call of the command. */
 function forwardReply(entry: CommandEntry, reply: Uint8Array, to: ReplyWriter): void {
   if (reply[0] !== ERROR_TYPE) to.raw(reply);
-  else fail(entry, Buffer.from(reply.subarray(1, reply.length - 2)).toString("latin1"), to);
+  else fail(entry, latin1(reply.subarray(1, reply.length - 2)), to);
 }
 
 function fail(entry: CommandEntry, error: string, to: ReplyWriter): void {

@@ -122,7 +122,7 @@ export class FeedReaders implements FeaturePart {
       holds.blocked = true;
       session.meter?.stopTiming();
       holds.isAttempting = true;
-      holds.keepReading();
+      holds.pause(true);
     }
     const run = async (): Promise<void> => {
       try {

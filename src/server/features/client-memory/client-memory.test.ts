@@ -29,6 +29,25 @@ function queued(tester: ServerTester, kib: number): TestClient {
   return client;
 }
 
+test.each(["maxmemory-clients 1mb", `client-output-buffer-limit "normal 1mb 0 0"`])(
+  "with %s, a reply that a TLS connection has only queued counts at once",
+  async (setting) => {
+    const tester = await ServerTester.start();
+    expect(await tester.replyOf(tester.connect(), `CONFIG SET ${setting}`)).toBe("+OK");
+    const client = tester.connect();
+    const { connection } = client;
+    connection.readsReplies = false;
+    connection.writeNow = (bytes, length) => {
+      connection.write(bytes.subarray(0, length));
+      return length;
+    };
+    client.command("ECHO", "x".repeat(600 * KIB));
+    expect(client.closed).toBe(false);
+    client.command("ECHO", "x".repeat(600 * KIB));
+    expect(client.closed).toBe(true);
+  },
+);
+
 describe("maxmemory-clients", () => {
   test.each([
     { name: "no limit", limit: "0", closed: [] },

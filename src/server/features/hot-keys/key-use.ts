@@ -6,10 +6,9 @@ import {
   usesUndeclaredKeys,
   visitSlotsOfEncoded,
 } from "../../../commands/internal/operation-keys.ts";
-import { visitWatched } from "../../../commands/internal/transaction.ts";
 import { visitKeys } from "../../../commands/table.ts";
 import type { Args } from "../../../resp/args.ts";
-import { argsFrom, argsOfParts } from "../../../resp/args-builder.ts";
+import { argsFrom } from "../../../resp/args-builder.ts";
 import { type CommandEntry, ONCE_ARGUMENTS } from "../../core/command-entry.ts";
 import type { RespServer } from "../../core/resp-server.ts";
 import type { OpenTransaction, WatchedKeys } from "../../core/transaction-state.ts";
@@ -66,9 +65,7 @@ export function keysOfTransaction(
   const hasRoom = starts.every((start) =>
     visitSlotsOfEncoded(bytes, view, start, (_, at, length) => add(bytes, at, length)),
   );
-  if (watched === null || !hasRoom) return keys;
-  const list = argsOfParts([watched.list.bytes.subarray(0, watched.list.length)]);
-  visitWatched(list, (at, length) => add(list.bytes, at, length));
+  if (hasRoom) watched?.visit((at, length) => add(watched.list.bytes, at, length));
   return keys;
 }
 
@@ -81,9 +78,7 @@ export function transactionSpansSlots(
   const spans = (at: number): boolean =>
     !visitSlotsOfEncoded(bytes, view, at, isSame) || encodedUsesUndeclaredKeys(bytes, view, at);
   if (starts.some(spans)) return true;
-  if (watched === null) return false;
-  const list = argsOfParts([watched.list.bytes.subarray(0, watched.list.length)]);
-  return !visitWatched(list, (at, length) => isSame(slotOf(list.view, at, length)));
+  return watched?.visit((at, length) => isSame(slotOf(watched.list.view, at, length))) === false;
 }
 
 /** Returns a function that tells whether a slot equals the first one that it was given. */

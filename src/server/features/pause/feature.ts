@@ -101,9 +101,8 @@ export class ClientPause implements FeaturePart {
 
   #hold(session: Session): void {
     this.#held.add(session);
-    session.holds.hold();
     // Keep reading the socket, so that the commands of a client that disconnects are dropped.
-    session.holds.keepReading();
+    session.holds.hold(true);
   }
 }
 

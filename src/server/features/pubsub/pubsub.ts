@@ -166,20 +166,15 @@ export class PubSub implements FeaturePart, Publisher {
 
   // ---- subscribing
 
-  /** Announces upcoming subscriptions to the cluster. {@link attach} completes them. */
-  announce(scope: ChannelScope, names: readonly string[]): void {
+  /**
+   * Announces upcoming subscriptions to the cluster. {@link attach} completes them.
+   *
+   * @param change -1 withdraws them, because their client has disconnected.
+   */
+  announce(scope: ChannelScope, names: Iterable<string>, change: 1 | -1): void {
     for (const name of names) {
       const subscribers = this.#subscribersOf(scope, name);
-      subscribers.pending++;
-      this.#reportCount(scope, name, subscribers);
-    }
-  }
-
-  /** Withdraws announced subscriptions, because their client has disconnected. */
-  withdraw(scope: ChannelScope, names: readonly string[]): void {
-    for (const name of names) {
-      const subscribers = this.#subscribersOf(scope, name);
-      subscribers.pending--;
+      subscribers.pending += change;
       this.#reportCount(scope, name, subscribers);
     }
   }

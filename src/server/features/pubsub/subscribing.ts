@@ -13,8 +13,9 @@ import type { Session } from "../../core/session.ts";
 import { PubSub, takeChunk, weightOfName } from "./pubsub.ts";
 
 const CONFIRMATION_BYTES = 256;
-/** The prefix of a confirmation's type, by scope. */
-const PREFIXES = ["", "p", "s"] as const;
+/** The types of confirmations, by scope. */
+const SUBSCRIBED = ["subscribe", "psubscribe", "ssubscribe"] as const;
+const UNSUBSCRIBED = ["unsubscribe", "punsubscribe", "sunsubscribe"] as const;
 
 type Confirm = (reply: ReplyWriter) => void;
 
@@ -31,10 +32,13 @@ export function subscribe(scope: ChannelScope): SessionCommand["run"] {
     const count = args.count - 1;
     const subscriber = session.server.get(PubSub).of(session);
     const known = subscriber?.names[scope].size ?? 0;
-    const lengths = args.lengths.subarray(1, args.count);
     let weight = subscriber?.weight ?? 0;
-    for (const bytes of lengths) weight += weightOfName(bytes);
-    if (lengths.some((bytes) => bytes > limits.channelNameBytesMax)) {
+    let longest = 0;
+    for (let at = 1; at < args.count; at++) {
+      weight += weightOfName(args.length(at));
+      longest = Math.max(longest, args.length(at));
+    }
+    if (longest > limits.channelNameBytesMax) {
       reply.error(nameTooLong());
     } else if (known + count > limits.channelsPerClientMax) {
       reply.error(
@@ -47,7 +51,7 @@ export function subscribe(scope: ChannelScope): SessionCommand["run"] {
         beginSubscribe(session, scope, names),
       );
     } else {
-      const change = beginSubscribe(session, scope, [...namesIn(args)]);
+      const change = beginSubscribe(session, scope, listNames(args));
       const { relay } = session.server.get(PubSub);
       if (relay.isAcknowledged) {
         confirmation(session, change.confirm)(reply);
@@ -70,16 +74,19 @@ export function unsubscribe(scope: ChannelScope): SessionCommand["run"] {
       const names = args.count > 1 ? namesIn(args.copy()) : all.values();
       runInChunks(session, names, count, (chunk) => beginUnsubscribe(session, scope, chunk));
     } else {
-      const { confirm } = beginUnsubscribe(session, scope, [
-        ...(args.count > 1 ? namesIn(args) : all),
-      ]);
-      confirmation(session, confirm)(reply);
+      const names = args.count > 1 ? listNames(args) : [...all];
+      confirmation(session, beginUnsubscribe(session, scope, names).confirm)(reply);
     }
   };
 }
 
 function* namesIn(args: Args): Generator<string, undefined> {
   for (let at = 1; at < args.count; at++) yield args.text(at);
+}
+
+/** Like `namesIn`, but much faster for the usual single name. */
+function listNames(args: Args): string[] {
+  return args.count === 2 ? [args.text(1)] : [...namesIn(args)];
 }
 
 function beginSubscribe(
@@ -90,18 +97,18 @@ function beginSubscribe(
   const channels = session.server.get(PubSub);
   const known = channels.of(session)?.names[scope];
   const fresh = new Set(names.filter((name) => known?.has(name) !== true));
-  channels.announce(scope, [...fresh]);
+  channels.announce(scope, fresh, 1);
   return {
     confirm: (reply) => {
       for (const name of names) {
         if (fresh.delete(name)) channels.attach(session, scope, name);
-        writeChange(session, scope, "subscribe", name, reply);
+        writeChange(session, scope, SUBSCRIBED, name, reply);
       }
     },
     shouldContinue: () => {
       // Permissions may have changed since the command was admitted.
       if (ensureAuthenticated(session)) channels.checkPermissions(session, scope, names);
-      if (session.closed) channels.withdraw(scope, [...fresh]);
+      if (session.closed) channels.announce(scope, fresh, -1);
       return !session.closed;
     },
   };
@@ -116,9 +123,9 @@ function beginUnsubscribe(
     confirm: (reply) => {
       for (const name of names) {
         session.server.get(PubSub).detach(session, scope, name);
-        writeChange(session, scope, "unsubscribe", name, reply);
+        writeChange(session, scope, UNSUBSCRIBED, name, reply);
       }
-      if (names.length === 0) writeChange(session, scope, "unsubscribe", null, reply);
+      if (names.length === 0) writeChange(session, scope, UNSUBSCRIBED, null, reply);
     },
     shouldContinue: () => ensureAuthenticated(session),
   };
@@ -183,12 +190,12 @@ function push(session: Session, confirm: Confirm): void {
 function writeChange(
   session: Session,
   scope: ChannelScope,
-  change: "subscribe" | "unsubscribe",
+  types: readonly string[],
   name: string | null,
   reply: ReplyWriter,
 ): void {
   reply.push(3);
-  reply.bulkText(PREFIXES[scope] + change);
+  reply.bulkText(types[scope]!);
   if (name === null) reply.nil();
   else writeBytes(name, reply);
   reply.integer(session.server.get(PubSub).of(session)?.count(scope) ?? 0);

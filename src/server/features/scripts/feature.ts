@@ -51,9 +51,12 @@ function load(session: Session, args: Args, reply: ReplyWriter): void {
     reply.error(tooManyScripts());
     return;
   }
-  const source = Uint8Array.from(args.bytesAt(2));
   const { node } = session.server;
   const scripts = session.server.get(ScriptStore);
+  const known = scripts.announcedDigestOf(args.bytesAt(2));
+  // Many clients load their scripts on each connection. That changes nothing, so it is not audited.
+  if (known !== null) return reply.bulkText(known);
+  const source = new Uint8Array(args.bytesAt(2));
   runAdminOperation(session, "", async () => {
     // Compiling is expensive, so skip it if the script is already loaded or exceeds the limit.
     const rejection = scripts.isLoaded(source) ? null : await node.checkScript(source);
@@ -78,9 +81,7 @@ function flush(session: Session, args: Args, reply: ReplyWriter): void {
     reply.error(SYNTAX_ERROR);
     return;
   }
-  runAdminOperation(session, "", async () => {
-    await session.server.get(ScriptStore).flush();
-  });
+  runAdminOperation(session, "", () => session.server.get(ScriptStore).flush());
 }
 
 /** SCRIPT SHOW, as in Valkey: returns the source of a cached script. */

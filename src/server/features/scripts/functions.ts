@@ -81,9 +81,7 @@ function load(session: Session, args: Args, reply: ReplyWriter): void {
 
 function remove(session: Session, args: Args, _reply: ReplyWriter): void {
   const name = args.text(2);
-  runAdminOperation(session, name, async () => {
-    await session.server.get(LibraryStore).remove(name);
-  });
+  runAdminOperation(session, name, () => session.server.get(LibraryStore).remove(name));
 }
 
 function flush(session: Session, args: Args, reply: ReplyWriter): void {
@@ -95,9 +93,7 @@ function flush(session: Session, args: Args, reply: ReplyWriter): void {
     reply.error("ERR FUNCTION FLUSH only supports SYNC|ASYNC option");
     return;
   }
-  runAdminOperation(session, "", async () => {
-    await session.server.get(LibraryStore).flush();
-  });
+  runAdminOperation(session, "", () => session.server.get(LibraryStore).flush());
 }
 
 function dump({ server }: Session, _args: Args, reply: ReplyWriter): void {

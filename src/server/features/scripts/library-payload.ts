@@ -27,7 +27,7 @@ export function dumpLibraries(sources: readonly Uint8Array[]): Uint8Array {
     writer.string(source, viewOf(source), 0, source.length);
   }
   writer.end(RDB_VERSION_WRITTEN);
-  return writer.bytes.subarray(0, writer.byteCount);
+  return Buffer.from(writer.bytes.subarray(0, writer.byteCount));
 }
 
 /**

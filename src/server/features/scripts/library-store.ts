@@ -46,6 +46,7 @@ export class LibraryStore implements FeaturePart, FunctionLibraryService {
   readonly #libraries = new Map<string, ScriptLibrary>();
   /** Keyed by lowercase name, because function names are case-insensitive. */
   readonly #functions = new Map<string, FoundFunction>();
+  #dump: Uint8Array | null = null;
   /** Settles when the most recently queued change has finished. */
   #last: Promise<unknown> = Promise.resolve();
 
@@ -59,7 +60,7 @@ export class LibraryStore implements FeaturePart, FunctionLibraryService {
   }
 
   dump(): Uint8Array {
-    return dumpLibraries(this.all.map(({ source }) => source));
+    return (this.#dump ??= dumpLibraries(this.all.map(({ source }) => source)));
   }
 
   get functionCount(): number {
@@ -67,7 +68,7 @@ export class LibraryStore implements FeaturePart, FunctionLibraryService {
   }
 
   find(name: string): FoundFunction | undefined {
-    return this.#functions.get(name.toLowerCase());
+    return this.#functions.get(name) ?? this.#functions.get(name.toLowerCase());
   }
 
   /**
@@ -173,7 +174,9 @@ export class LibraryStore implements FeaturePart, FunctionLibraryService {
 
   onSystemData(changed: ReadonlySet<string>): void {
     const names = [...changed].filter((name) => name.startsWith(PREFIX));
-    if (names.length > 0) this.version++;
+    if (names.length === 0) return;
+    this.version++;
+    this.#dump = null;
     // Drop all changed libraries first, because a function may have moved between them.
     for (const name of names) this.#drop(name.slice(PREFIX.length));
     for (const name of names) {

@@ -57,9 +57,7 @@ export function callKindOf(
 
 /** Implements `SCRIPT KILL` and `FUNCTION KILL`. Any node accepts them, and the leader acts. */
 export function kill(session: Session, isFunction: boolean): void {
-  runAdminOperation(session, "", async () => {
-    await session.server.node.killScript(isFunction);
-  });
+  runAdminOperation(session, "", () => session.server.node.killScript(isFunction));
 }
 
 /** The reused argument buffer of the most recent operation. */

@@ -46,7 +46,9 @@ export class ScriptStore implements FeaturePart {
   }
 
   get count(): number {
-    return new Set([...this.#evalCache.keys(), ...this.#loaded.keys()]).size;
+    let count = this.#loaded.size;
+    for (const sha of this.#evalCache.keys()) if (!this.#loaded.has(sha)) count++;
+    return count;
   }
 
   get bytes(): number {
@@ -101,6 +103,12 @@ export class ScriptStore implements FeaturePart {
     const bytes = [...added.values()].reduce((sum, each) => sum + each, this.#loadedBytes);
     if (bytes <= limits.loadedScriptsBytesMax) return false;
     throw new DbError("REFUSED", tooManyScripts());
+  }
+
+  /** Returns the SHA-1 of a source for which `load` has nothing left to do, or null. */
+  announcedDigestOf(source: Uint8Array): string | null {
+    const sha = sha1Hex(source);
+    return this.#announced.has(sha) ? sha : null;
   }
 
   /** Stores a source on all nodes. Resolves with its SHA-1 once it is durable. */

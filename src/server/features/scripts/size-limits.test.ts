@@ -134,3 +134,19 @@ describe("two concurrent loads", () => {
     expect(other).toContain("loaded scripts are limited to 1000 bytes");
   });
 });
+
+test("loading a script again is not audited, because it changes nothing", async () => {
+  const digest = await call("SCRIPT", "LOAD", "return 2");
+  const { length } = tester.reports;
+  expect(tester.reports.at(-1)).toContain("script|load");
+  expect(await call("SCRIPT", "LOAD", "return 2")).toBe(digest);
+  expect(tester.reports).toHaveLength(length);
+});
+
+test("FUNCTION DUMP follows the changes of the libraries", async () => {
+  expect(await call("FUNCTION", "DUMP")).not.toContain("name=first");
+  await call("FUNCTION", "LOAD", library("first", 100));
+  expect(await call("FUNCTION", "DUMP")).toContain("name=first");
+  await call("FUNCTION", "DELETE", "first");
+  expect(await call("FUNCTION", "DUMP")).not.toContain("name=first");
+});

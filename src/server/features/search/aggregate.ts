@@ -1,12 +1,10 @@
 // `FT.AGGREGATE` and `FT.CURSOR`.
+import { searchEngine } from "../../../cluster/search/loaded-engine.ts";
 import { limits } from "../../../base/limits/limits.ts";
 import type { Args } from "../../../resp/args.ts";
 import type { ReplyWriter } from "../../../resp/reply-writer.ts";
-import { parseAggregate, TYPED } from "../../../search/aggregate/aggregate-syntax.ts";
-import { detachRows, runPipeline } from "../../../search/aggregate/pipeline.ts";
-import { isList, numberText, type Row, scalarsOf } from "../../../search/aggregate/values.ts";
+import type { Row } from "../../../search/aggregate/values.ts";
 import { SearchError, type Steps } from "../../../search/documents.ts";
-import { unsupported, WordReader } from "../../../search/syntax/word-reader.ts";
 import { container, family, writeBytes } from "../../commands/family.ts";
 import type { SessionCommand } from "../../core/feature.ts";
 import type { LateReply } from "../../core/deferred-replies.ts";
@@ -27,6 +25,7 @@ import {
 const CURSOR_SCOPE = "a cursor belongs to one node, user and index, and expires when it is idle";
 
 function* writeRow(row: Row, reply: ReplyWriter): Steps<void> {
+  const { isList, numberText, scalarsOf } = searchEngine();
   reply.map(row.size);
   let count = 0;
   for (const [name, value] of row) {
@@ -87,6 +86,7 @@ async function readPage(
 }
 
 async function aggregate(session: Session, args: Args): Promise<LateReply> {
+  const { detachRows, parseAggregate, runPipeline, TYPED } = searchEngine();
   const index = findIndex(session, args);
   const { name, incarnation } = session.state.user;
   const words = queryWordsOf(session, args);
@@ -130,6 +130,7 @@ function findCursor(session: Session, args: Args, missing: string): [id: number,
 }
 
 async function readCursor(session: Session, args: Args): Promise<LateReply> {
+  const { unsupported, WordReader } = searchEngine();
   const reader = new WordReader(wordsOf(args, 4));
   const count = reader.accept("COUNT") ? reader.integer("COUNT") : 0;
   if (!reader.isDone) throw unsupported(`the argument '${reader.next("READ")}' of FT.CURSOR READ`);

@@ -1,5 +1,6 @@
 // The definitions and aliases of all search indexes, which are stored in the system data. See
 // docs/internals/search.md.
+import { isSearchLoaded, loadSearch } from "../../../cluster/search/loaded-engine.ts";
 import { DbError } from "../../../base/errors.ts";
 import type { NodeSearch } from "../../../cluster/search/node-search.ts";
 import type { IndexDefinition } from "../../../search/definition.ts";
@@ -119,7 +120,11 @@ export class IndexCatalog implements FeaturePart, SearchService {
   }
 
   #updateLocal(): void {
-    this.local?.setDefinitions(this.all.map(({ definition }) => definition));
+    if (this.all.length === 0 || isSearchLoaded())
+      return this.local?.setDefinitions(this.all.map(({ definition }) => definition));
+    const onFailed = (error: unknown): void =>
+      this.#server.report("error", "internal error in search", { error: String(error) });
+    loadSearch().then(() => this.#updateLocal(), onFailed);
   }
 }
 

@@ -1,11 +1,10 @@
 // The commands that create, change and drop indexes and their aliases.
+import { searchEngine } from "../../../cluster/search/loaded-engine.ts";
 import { DbError } from "../../../base/errors.ts";
 import { limits } from "../../../base/limits/limits.ts";
 import { SYNTAX_ERROR } from "../../../commands/errors.ts";
 import type { Args } from "../../../resp/args.ts";
 import { SearchError } from "../../../search/documents.ts";
-import { parseDefinition, withFields } from "../../../search/syntax/definition-syntax.ts";
-import { unsupported } from "../../../search/syntax/word-reader.ts";
 import { family, type SessionCommandRow } from "../../commands/family.ts";
 import { writeAuditRecord } from "../../core/audit.ts";
 import type { SessionCommand } from "../../core/feature.ts";
@@ -59,7 +58,7 @@ function requireMemory({ server }: Session): void {
 
 const create: Change = async (session, args, catalog) => {
   if (session.state.database !== 0) throw new SearchError("Cannot create index on db != 0");
-  const [name, definition] = [newNameOf(args), parseDefinition(wordsOf(args, 2))];
+  const [name, definition] = [newNameOf(args), searchEngine().parseDefinition(wordsOf(args, 2))];
   requireAccess(session, args, definition, false);
   const hasTextOptions = definition.isPlainText ?? definition.language !== undefined;
   if (hasTextOptions) requireFeature(session, "textOptions");
@@ -97,13 +96,13 @@ function drop(keyword: "DD" | "KEEPDOCS"): Change {
 }
 
 const alter: Change = async (session, args, catalog) => {
-  if (args.is(2, "SKIPINITIALSCAN")) throw unsupported("SKIPINITIALSCAN");
+  if (args.is(2, "SKIPINITIALSCAN")) throw searchEngine().unsupported("SKIPINITIALSCAN");
   if (!args.is(2, "SCHEMA")) throw new SearchError("ALTER must be followed by SCHEMA");
   if (!args.is(3, "ADD")) throw new SearchError("Unknown action passed to ALTER SCHEMA");
   const [found, words] = [findIndex(session, args, 1, UNKNOWN_INDEX), wordsOf(args, 4)];
   await catalog.change(() => {
     const index = latest(catalog, found);
-    const definition = withFields(index.definition, words);
+    const definition = searchEngine().withFields(index.definition, words);
     requireMemory(session);
     return { put: [{ ...index, definition }] };
   });

@@ -1,12 +1,12 @@
 // Deletes the documents of an index for FT.DROPINDEX DD, in batches and with the caller's
 // permissions.
+import { searchEngine } from "../../../cluster/search/loaded-engine.ts";
 import { DbError } from "../../../base/errors.ts";
 import { limits } from "../../../base/limits/limits.ts";
 import { yieldToLoop } from "../../../platform/clock.ts";
 import { errorCodeOf } from "../../../resp/error-replies.ts";
 import { argsOf } from "../../../resp/args-builder.ts";
 import { SearchError } from "../../../search/documents.ts";
-import { parseSearch } from "../../../search/syntax/search-syntax.ts";
 import type { Session } from "../../core/session.ts";
 import { LocalClient, OWNER } from "../../local-client.ts";
 import type { NamedIndex } from "./catalog.ts";
@@ -25,7 +25,7 @@ export async function deleteDocuments(
 ): Promise<void> {
   const { server, state, connection } = session;
   const words = ["*", "NOCONTENT", "LIMIT", "0", `${limits.searchRowsMax}`];
-  const { shardQuery } = parseSearch(words, index.definition);
+  const { shardQuery } = searchEngine().parseSearch(words, index.definition);
   // A key can receive another type after the search. This read then rolls back its deletion.
   const typeCheck = index.definition.on === "HASH" ? "HLEN" : "JSON.TYPE";
   const client = new LocalClient(server, {

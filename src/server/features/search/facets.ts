@@ -1,9 +1,8 @@
 // KV.FACETS and FT.TAGVALS, which list the values of fields from the index.
+import { searchEngine } from "../../../cluster/search/loaded-engine.ts";
 import { formatScore } from "../../../commands/sorted-sets/scores.ts";
 import type { Args } from "../../../resp/args.ts";
 import { SearchError } from "../../../search/documents.ts";
-import { Meter, sorted } from "../../../search/index/stepwise.ts";
-import { parseFacets } from "../../../search/syntax/facet-syntax.ts";
 import { family, writeBytes } from "../../commands/family.ts";
 import type { SessionCommand } from "../../core/feature.ts";
 import type { LateReply } from "../../core/deferred-replies.ts";
@@ -19,6 +18,7 @@ import {
 } from "./run-query.ts";
 
 async function facets(session: Session, args: Args): Promise<LateReply> {
+  const { Meter, parseFacets, sorted } = searchEngine();
   const [index, words] = [findIndex(session, args), queryWordsOf(session, args)];
   const request = parseFacets(words, index.definition);
   requireFeature(session, "facets");
@@ -45,7 +45,7 @@ async function tagValues(session: Session, args: Args): Promise<LateReply> {
   const field = index.definition.fields.find(({ name }) => name === args.text(2));
   if (field?.type !== "TAG") throw new SearchError(field ? "Not a tag field" : "No such field");
   const words = ["*", "FIELDS", "1", field.name];
-  const { shardQuery } = parseFacets(words, index.definition);
+  const { shardQuery } = searchEngine().parseFacets(words, index.definition);
   requireFeature(session, "facets");
   const list = (await fetchHits(session, index, "facets", words, shardQuery)).facets![0]!;
   return encodeReply(session, function* (reply) {

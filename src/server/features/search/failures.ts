@@ -1,12 +1,11 @@
 // KV.INDEXFAILURES, which lists the documents with values that an index could not take.
+import { searchEngine } from "../../../cluster/search/loaded-engine.ts";
 import { limits } from "../../../base/limits/limits.ts";
 import { SYNTAX_ERROR } from "../../../commands/errors.ts";
 import type { Args } from "../../../resp/args.ts";
 import { wordsOf } from "../../../resp/args-builder.ts";
 import { SearchError } from "../../../search/documents.ts";
-import { type FailureList, mergeFailures } from "../../../search/evaluate/failures.ts";
-import { decodeJson } from "../../../search/shard-answers.ts";
-import { WordReader } from "../../../search/syntax/word-reader.ts";
+import type { FailureList } from "../../../search/evaluate/failures.ts";
 import { family, writeBytes } from "../../commands/family.ts";
 import type { SessionCommand } from "../../core/feature.ts";
 import type { LateReply } from "../../core/deferred-replies.ts";
@@ -17,6 +16,7 @@ import { requireFeature, searchCommand } from "./run-query.ts";
 const DEFAULT_COUNT = 100;
 
 async function listFailures(session: Session, args: Args): Promise<LateReply> {
+  const { decodeJson, mergeFailures, WordReader } = searchEngine();
   const [index, reader] = [findIndex(session, args), new WordReader(wordsOf(args, 2))];
   const count = reader.accept("COUNT")
     ? reader.integer("COUNT", 0, limits.searchListedFailuresMax)

@@ -1,10 +1,10 @@
 // What the indexes of this node's replicas mean for its health and its readiness.
+import { searchEngine } from "../../../cluster/search/loaded-engine.ts";
 import { Buffer } from "node:buffer";
 import type { KvorumNode } from "../../../cluster/node.ts";
 import type { Indexer } from "../../../cluster/search/indexer.ts";
 import type { Shard } from "../../../cluster/shard.ts";
 import { argsOf } from "../../../resp/args-builder.ts";
-import { shown } from "../../../search/syntax/word-reader.ts";
 import type { FeaturePart } from "../../core/feature.ts";
 import type { RespServer } from "../../core/resp-server.ts";
 import type { IndexHealthService } from "../../core/services.ts";
@@ -74,6 +74,7 @@ export class IndexHealth implements FeaturePart, IndexHealthService {
       if (!shards.includes(id) || index.failures === 0) continue;
       if (!state.user.mayUsePrefixes(definition.prefixes, by, false)) continue;
       const { key, reason } = index.snapshot().lastFailure!;
+      const { shown } = searchEngine();
       const text = `"${shown(key)}" in the index ${shown(name)} (${shown(reason)})`;
       // A key must not end a line of the report, or control a terminal.
       return Buffer.from(text, "latin1")

@@ -1,11 +1,12 @@
 // FT.INFO, FT._LIST and KV.INDEXES, which describe indexes, and FT.CONFIG.
+import { searchEngine } from "../../../cluster/search/loaded-engine.ts";
 import { limits } from "../../../base/limits/limits.ts";
 import { globMatches } from "../../../commands/glob.ts";
 import type { Args } from "../../../resp/args.ts";
 import type { ReplyWriter } from "../../../resp/reply-writer.ts";
 import type { Field, IndexDefinition } from "../../../search/definition.ts";
 import { SearchError } from "../../../search/documents.ts";
-import { decodeJson, type IndexStats } from "../../../search/shard-answers.ts";
+import type { IndexStats } from "../../../search/shard-answers.ts";
 import { container, echoed, family, writeBytes, writeTexts } from "../../commands/family.ts";
 import { checkParameters } from "../../config/parameters.ts";
 import { SharedSettings } from "../../config/shared-settings.ts";
@@ -104,7 +105,7 @@ async function info(session: Session, args: Args): Promise<LateReply> {
   const index = findIndex(session, args, 1, UNKNOWN_INDEX);
   const { definition } = index;
   const answers = await askShards(session, index, { kind: "stats" });
-  const all = answers.map((answer) => decodeJson(answer) as IndexStats);
+  const all = answers.map((answer) => searchEngine().decodeJson(answer) as IndexStats);
   const sum = (name: Exclude<keyof IndexStats, "lastFailure">): number =>
     all.reduce((total, stats) => total + stats[name], 0);
   const failed = all.flatMap(({ lastFailure }) => lastFailure ?? []);

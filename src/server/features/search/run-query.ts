@@ -1,4 +1,5 @@
 // What the search commands share: finding an index, querying its shards, and replying in steps.
+import { isSearchLoaded, loadSearch, searchEngine } from "../../../cluster/search/loaded-engine.ts";
 import { DbError } from "../../../base/errors.ts";
 import { type ClusterFeature, UPGRADE_REQUIRED } from "../../../base/features.ts";
 import { InvariantError } from "../../../base/invariant.ts";
@@ -10,18 +11,10 @@ import type { ReplyWriter } from "../../../resp/reply-writer.ts";
 import { RespWriter } from "../../../resp/writer.ts";
 import type { IndexDefinition } from "../../../search/definition.ts";
 import { SearchError, type Steps } from "../../../search/documents.ts";
-import { mergeHits } from "../../../search/evaluate/merge-hits.ts";
-import { fetchPage, fromOffset, isDeep } from "../../../search/evaluate/pages.ts";
-import { needsTermCounts, sumTermCounts } from "../../../search/evaluate/run-query.ts";
 import { describeFault, INTERNAL_ERROR } from "../../../search/faults.ts";
 import type { HitWindow, ShardHits, ShardQuery, TermCounts } from "../../../search/query.ts";
 import type { QueryMemory } from "../../../search/query-memory.ts";
-import { decodeCounts, decodeHits } from "../../../search/shard-answers.ts";
-import {
-  encodeShardRequest,
-  type QueryCommand,
-  type ShardRequest,
-} from "../../../search/shard-requests.ts";
+import type { QueryCommand, ShardRequest } from "../../../search/shard-requests.ts";
 import { echoed } from "../../commands/family.ts";
 import type { SessionCommand } from "../../core/feature.ts";
 import { type LateReply, replyLater } from "../../core/deferred-replies.ts";
@@ -81,6 +74,7 @@ export function searchCommand(
     const [entry, args, startMs] = [session.lastEntry!, given.copy(), server.clock.monotonicMs()];
     replyLater(session, async () => {
       try {
+        if (!isSearchLoaded()) await loadSearch();
         return await work(session, args);
       } catch (error) {
         entry.failedCalls++;
@@ -159,7 +153,11 @@ export function askShards(
   request: ShardRequest,
 ): Promise<Uint8Array[]> {
   const { search } = session.server.backend;
-  return search.queryShards(definition, encodeShardRequest(request), queryOf(session));
+  return search.queryShards(
+    definition,
+    searchEngine().encodeShardRequest(request),
+    queryOf(session),
+  );
 }
 
 /**
@@ -175,6 +173,7 @@ export async function fetchHits(
   words: readonly string[],
   shardQuery: ShardQuery,
 ): Promise<ShardHits> {
+  const { fetchPage, fromOffset, isDeep, needsTermCounts } = searchEngine();
   const { backend, level } = session.server;
   const { count, offset = 0 } = shardQuery;
   const query = queryOf(session);
@@ -211,10 +210,10 @@ export async function fetchHits(
 function* sumAnswers(answers: readonly Uint8Array[]): Steps<TermCounts> {
   const all: TermCounts[] = [];
   for (const answer of answers) {
-    all.push(decodeCounts(answer));
+    all.push(searchEngine().decodeCounts(answer));
     yield;
   }
-  return yield* sumTermCounts(all);
+  return yield* searchEngine().sumTermCounts(all);
 }
 
 function* mergeAnswers(
@@ -223,8 +222,8 @@ function* mergeAnswers(
   memory: QueryMemory,
 ): Steps<ShardHits> {
   const all: ShardHits[] = [];
-  for (const answer of answers) all.push(yield* decodeHits(answer, memory));
-  return yield* mergeHits(shardQuery, all);
+  for (const answer of answers) all.push(yield* searchEngine().decodeHits(answer, memory));
+  return yield* searchEngine().mergeHits(shardQuery, all);
 }
 
 /** Encodes a reply that may be large. `write` should yield after each row. */

@@ -1,12 +1,13 @@
 // FT.SEARCH and its replies in both protocols.
+import { searchEngine } from "../../../cluster/search/loaded-engine.ts";
 import { viewOf } from "../../../base/bytes.ts";
 import { formatScore } from "../../../commands/sorted-sets/scores.ts";
 import type { Args } from "../../../resp/args.ts";
 import type { ReplyWriter } from "../../../resp/reply-writer.ts";
 import type { Steps } from "../../../search/documents.ts";
 import type { Hit, ShardHits, SortKey } from "../../../search/query.ts";
-import { parseSearch, type SearchRequest } from "../../../search/syntax/search-syntax.ts";
-import { Highlighter } from "../../../search/text/highlights.ts";
+import type { SearchRequest } from "../../../search/syntax/search-syntax.ts";
+import type { Highlighter } from "../../../search/text/highlights.ts";
 import { family, writeBytes } from "../../commands/family.ts";
 import type { SessionCommand } from "../../core/feature.ts";
 import type { LateReply } from "../../core/deferred-replies.ts";
@@ -31,6 +32,7 @@ const DISTANCE_DIGITS = 12;
 const FIELDS_PER_STEP = 256;
 
 async function search(session: Session, args: Args): Promise<LateReply> {
+  const { Highlighter, parseSearch } = searchEngine();
   const [index, words] = [findIndex(session, args), queryWordsOf(session, args)];
   const request = parseSearch(words, index.definition);
   const { markup, shardQuery } = request;

@@ -132,7 +132,7 @@ function slowGet(session: Session, args: Args, reply: ReplyWriter): void {
     const own = getTask.run(session.server, args);
     const count = shownMax(session.server.get(SlowLog), args);
     withOtherWorkers(session, getTask, args, reply, (others, to) => {
-      const all = [own, ...others].flat();
+      const all = own.concat(...others);
       const shown = all.toSorted((left, right) => right.id - left.id).slice(0, count);
       to.array(shown.length);
       for (const entry of shown) writeSlowEntry(entry, to);

@@ -97,7 +97,7 @@ function conflictOf(
   if ((optsIn && present?.optsOut) || (optsOut && present?.optsIn)) {
     return `ERR You can't switch OPTIN/OPTOUT mode ${OTHER_MODE}`;
   }
-  return overlapOf(prefixes, client?.prefixes ?? new Set());
+  return prefixes.length === 0 ? null : overlapOf(prefixes, client?.prefixes ?? new Set());
 }
 
 /**

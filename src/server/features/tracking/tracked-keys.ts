@@ -68,7 +68,7 @@ export class TrackedKeys {
   }
 
   clear(): void {
-    this.#readers.clear();
+    if (this.#readers.size > 0) this.#readers.clear();
     this.#oldest = null;
     this.#nameBytes = 0;
     this.pairs = 0;

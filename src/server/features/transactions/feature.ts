@@ -20,7 +20,7 @@ import { auditCommand } from "../../core/audit.ts";
 import { type CommandEntry, ONCE_ARGUMENTS } from "../../core/command-entry.ts";
 import { family } from "../../commands/family.ts";
 import { Dispatch, type Feature } from "../../core/feature.ts";
-import { logsReads, readContextOf, readModeOf } from "../../core/reads.ts";
+import { logsReads, readContextOf, readModeOf, usableEncoderOf } from "../../core/reads.ts";
 import type { OpenTransaction, WatchedKeys } from "../../core/transaction-state.ts";
 import { atomicCommands, canRollBack, execCommandOf, rollbackErrorOf } from "./atomic.ts";
 import { onceCommands, tokenErrorOf, wrapExec, submitOnce } from "./once.ts";
@@ -237,6 +237,7 @@ function execute(
   }
   const operations = isData && isChecked ? transaction : withReplies(session, transaction);
   const args = execArguments(watched, operations);
+  watched?.release();
   const isLogged = transaction.isLogged || logsReads(session);
   const command = execCommandOf(transaction);
   if (token === null) submitExec(session, command, isLogged, mode, database, args, submitter);
@@ -298,11 +299,13 @@ function submitExec(
   if (context !== null) {
     order.answered++;
     const from = server.writer.length;
-    if (unlessCorrupt(() => execCommand.apply(context, args, server.writer)) === null) {
+    const encoder = session.state.readEncoder && usableEncoderOf(session);
+    const reply = encoder?.beginRead(server.writer, true) ?? server.writer;
+    if (unlessCorrupt(() => execCommand.apply(context, args, reply)) === null) {
       server.writer.truncate(from);
       session.meter?.onCorruptValue();
       server.writer.error(CORRUPT_VALUE_ERROR);
-    }
+    } else encoder?.endRead();
     session.output.rejectIfTooLong(from);
     session.meter?.checkReply(server.writer, from);
   } else {
@@ -387,6 +390,7 @@ const commands = family("transactions", [
   {
     name: "watch",
     flags: ["noscript", "loading", "stale", "fast", "allow_busy"],
+    barrier: "localReads",
     summary: "Watches keys, so that EXEC fails if any of them changes.",
     syntax: "key [key ...]",
     complexity: "O(1) for each key",

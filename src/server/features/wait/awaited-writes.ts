@@ -19,6 +19,7 @@ export type CountCheck = (counts: ReplicaCounts) => boolean;
 /** Returns the shards to which a session may have written. */
 export function writtenShards(node: NodeView, slots: WrittenSlots): readonly ShardDetail[] {
   const all = node.report.shards();
+  if (all.length === 1) return all;
   const written = all.filter((shard) => storesData(shard) && slots.mayBeIn(shard.slots));
   // A node may briefly not know which shard a slot has migrated to.
   return written.length > 0 ? written : all;
@@ -26,6 +27,7 @@ export function writtenShards(node: NodeView, slots: WrittenSlots): readonly Sha
 
 /** Returns the lowest counts of several shards. */
 export function minimumOf(all: readonly ReplicaCounts[]): ReplicaCounts {
+  if (all.length === 1) return all[0]!;
   return {
     local: Math.min(...all.map(({ local }) => local)),
     others: Math.min(...all.map(({ others }) => others)),
@@ -84,9 +86,10 @@ export class AwaitedWrites {
       return { local: 1, others: Math.max(Math.floor(voterCount / 2), (known?.replicas ?? 0) - 1) };
     }
     const index = known?.index ?? commitIndex;
-    const having = [...durable].filter(([, reached]) => reached >= index);
-    this.#progress.set(number, { shard: number, index, replicas: having.length });
-    const others = having.filter(([id]) => id !== this.#node.identity.nodeId).length;
-    return { local: having.length - others, others };
+    let replicas = 0;
+    for (const reached of durable.values()) if (reached >= index) replicas++;
+    this.#progress.set(number, { shard: number, index, replicas });
+    const local = (durable.get(this.#node.identity.nodeId) ?? -1) >= index ? 1 : 0;
+    return { local, others: replicas - local };
   }
 }

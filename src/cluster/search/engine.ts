@@ -1,0 +1,22 @@
+// The code that only indexes and queries need. Other modules reach it through loaded-engine.ts.
+export { TYPED, parseAggregate } from "../../search/aggregate/aggregate-syntax.ts";
+export { detachRows, runPipeline } from "../../search/aggregate/pipeline.ts";
+export { isList, numberText, scalarsOf } from "../../search/aggregate/values.ts";
+export { mergeFailures } from "../../search/evaluate/failures.ts";
+export { mergeHits } from "../../search/evaluate/merge-hits.ts";
+export { fetchPage, fromOffset, isDeep } from "../../search/evaluate/pages.ts";
+export { needsTermCounts, sumTermCounts } from "../../search/evaluate/run-query.ts";
+export { SearchIndex } from "../../search/index/search-index.ts";
+export { Meter, sorted } from "../../search/index/stepwise.ts";
+export { decodeCounts, decodeHits, decodeJson } from "../../search/shard-answers.ts";
+export { encodeShardRequest } from "../../search/shard-requests.ts";
+export { parseDefinition, withFields } from "../../search/syntax/definition-syntax.ts";
+export { parseFacets } from "../../search/syntax/facet-syntax.ts";
+export { parseSearch } from "../../search/syntax/search-syntax.ts";
+export { WordReader, shown, unsupported } from "../../search/syntax/word-reader.ts";
+export { Highlighter } from "../../search/text/highlights.ts";
+export { untouchedKernelBytes } from "../../search/vectors/kernel.ts";
+export { ALL_SLOTS, Indexer } from "./indexer.ts";
+export { KeyReader } from "./key-reader.ts";
+export { KeyScan } from "./key-scan.ts";
+export { ShardSearch } from "./shard-search.ts";
