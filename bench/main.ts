@@ -63,6 +63,14 @@ async function main(args: readonly string[]): Promise<boolean> {
   if (args[0] === "large") return (await import("./large/run.ts")).runLarge(args.slice(1));
   if (args[0] === "scale-out")
     return (await import("./scale-out/run.ts")).runScaleOut(args.slice(1));
+  if (args[0] === "http") return (await import("./http/run.ts")).runHttp(args.slice(1));
+  if (args[0] === "clients" || args[0] === "stores")
+    return (await import("./clients/run.ts")).runClients(args[0], args.slice(1));
+  if (args[0] === "breadth") {
+    const isSaved = await (await import("./breadth/run.ts")).runBreadth(args.slice(1));
+    if (isSaved) writePages(readResults(PUBLISHED_RESULTS));
+    return true;
+  }
   const options = readOptions(args);
   if (options.action === "measure") return measure(options);
   if (options.action === "page") writePages(readResults(options.results ?? PUBLISHED_RESULTS));

@@ -176,7 +176,7 @@ function warmUpMsOf(server: Server): number {
 }
 
 /** Sends writes one at a time, so that each takes a round of its own. */
-async function writeAlone({ port }: Server, rounds: number): Promise<void> {
+export async function writeAlone({ port }: Server, rounds: number): Promise<void> {
   const next = cycle(WARM_UP_WRITES);
   const [connection] = await PipelineConnection.open(port, 1);
   for (let round = 0; round < rounds; round++)

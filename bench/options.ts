@@ -41,6 +41,12 @@ the published scenarios. It needs Linux, a C compiler, and the output of \`npm r
   --smoke               check that the scenarios work, with tiny sizes and meaningless figures
   --page                only generate the documentation from the result file
 
+\`breadth [PATTERN ...]\` compares the CPU time of every command with that of Redis, or of the rows
+that match a regular expression. It takes --build, --rounds, --dir, --no-save and --smoke.
+\`clients [PATTERN ...]\` likewise compares \`connect()\` with node-redis and ioredis, and
+\`stores [PATTERN ...]\` compares \`open()\` with SQLite and lmdb.
+\`http [PATTERN ...]\` compares HTTP and Upstash requests with a bare \`node:http\` server.
+
 Two long scenarios run alone and have their own options, which --help after the name prints:
 
   scale-out             grows a loaded cluster from three nodes to six

@@ -70,6 +70,13 @@ export function mainThreadSeconds(pid: number): number {
   return parseStat(readFileSync(`/proc/${pid}/task/${pid}/stat`, "utf8")).ticks / TICKS_PER_SECOND;
 }
 
+/** Returns the CPU seconds of this process's children that have exited, to 10 ms. */
+export function exitedChildrenSeconds(): number {
+  // Fields 16 and 17 of proc(5) are cutime and cstime.
+  const fields = readFileSync("/proc/self/stat", "utf8").split(") ").at(-1)!.split(" ");
+  return (Number(fields[16 - 3]) + Number(fields[17 - 3])) / TICKS_PER_SECOND;
+}
+
 /** Returns the total resident memory (VmRSS) of the process trees under `roots`. */
 export function residentBytes(roots: readonly number[]): number {
   return runningPids(roots)
@@ -131,10 +138,16 @@ function nullIfMissing(read: () => string): string | null {
   }
 }
 
-/** Returns the CPU seconds used so far by some processes, without threads that have exited. */
-export function threadCpuSeconds(pids: readonly number[]): number {
-  const files = pids.flatMap((pid) =>
-    readdirSync(`/proc/${pid}/task`).map((thread) => `/proc/${pid}/task/${thread}/schedstat`),
-  );
-  return files.reduce((sum, file) => sum + Number.parseInt(readIfExists(file) ?? "0", 10), 0) / 1e9;
+/**
+ * Returns the CPU seconds used so far by some processes, without threads that have exited.
+ *
+ * @param name If given, only the threads whose name contains it are counted.
+ */
+export function threadCpuSeconds(pids: readonly number[], name?: string): number {
+  const threads = pids
+    .flatMap((pid) => readdirSync(`/proc/${pid}/task`).map((id) => `/proc/${pid}/task/${id}`))
+    .filter((path) => name === undefined || readIfExists(`${path}/comm`)?.includes(name));
+  const nanosecondsOf = (path: string): number =>
+    Number.parseInt(readIfExists(`${path}/schedstat`) ?? "0", 10);
+  return threads.reduce((sum, path) => sum + nanosecondsOf(path), 0) / 1e9;
 }

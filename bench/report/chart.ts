@@ -1,10 +1,12 @@
-// Draws ratios as an SVG bar chart. The scale is logarithmic, so that half and double look alike.
+// Draws ratios as SVG charts. The scale is logarithmic, so that half and double look alike.
 import { median, medianInterval } from "../stats.ts";
 
 const WIDTH = 760;
 const LABELS_END = 250;
 const PLOT_X = 280;
 const PLOT_WIDTH = 400;
+const AXIS_X = 70;
+const COLUMNS_WIDTH = 660;
 const HEADER_HEIGHT = 48;
 const ROW_HEIGHT = 26;
 /** These colors remain distinct with color blindness. */
@@ -51,6 +53,29 @@ export function chartOf(title: string, bars: readonly Bar[]): string {
       text(WIDTH - 20, y + 17, ratio.toFixed(2), "end"),
     );
   }
+  return svgOf(height, parts);
+}
+
+/** Draws one thin column per ratio, in the given order. Lower is better. */
+export function distributionOf(title: string, ratios: readonly number[]): string {
+  const powers = ratios.map(Math.log2);
+  const [first, last] = [Math.floor(Math.min(-1, ...powers)), Math.ceil(Math.max(1, ...powers))];
+  const yOf = (power: number): number => Math.round(HEADER_HEIGHT + (last - power) * ROW_HEIGHT);
+  const xOf = (at: number): number => Math.round(AXIS_X + (COLUMNS_WIDTH * at) / ratios.length);
+  const height = yOf(first - 1);
+  const parts = [box(0, WIDTH, 0, height, "#fff"), text(WIDTH / 2, 26, title, "middle", 15)];
+  for (let power = first; power <= last; power++) {
+    parts.push(box(AXIS_X, xOf(ratios.length), yOf(power), 1, power === 0 ? "#555" : "#ddd"));
+    parts.push(text(AXIS_X - 8, yOf(power) + 4, `${2 ** power}×`, "end", 11));
+  }
+  for (const [at, power] of powers.entries()) {
+    const [top, bottom] = [yOf(Math.max(power, 0)), yOf(Math.min(power, 0))];
+    parts.push(box(xOf(at), xOf(at + 1), top, bottom - top, power > 0 ? SLOWER : FASTER));
+  }
+  return svgOf(height, parts);
+}
+
+function svgOf(height: number, parts: readonly string[]): string {
   const size = `width="${WIDTH}" height="${height}" viewBox="0 0 ${WIDTH} ${height}"`;
   const attributes = `${size} font-family="sans-serif"`;
   return `<svg xmlns="http://www.w3.org/2000/svg" ${attributes}>\n${parts.join("\n")}\n</svg>\n`;

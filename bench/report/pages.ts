@@ -3,6 +3,7 @@
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { repository } from "../../test/support/lab.ts";
+import { breadthChartOf, breadthTextOf, readBreadth } from "../breadth/report.ts";
 import { select } from "../scenarios/all.ts";
 import { chartOf } from "./chart.ts";
 import {
@@ -204,6 +205,7 @@ function blocksOf(results: Results): Record<string, string> {
     ),
     environment: environmentOf(results),
     summary: summaryOf(results),
+    breadth: breadthTextOf(readBreadth()),
     latency: figureTable(rowsOf(results).filter(hasFixedRate), [P50, P99]),
     "disk-reads": figureTable(rowsOf(results, "hot-get", "hot-set"), [DISK_READS]),
     scaling: throughputTable(rowsOf(results, "scaling"), [
@@ -238,5 +240,6 @@ export function generatedFiles(results: Results): Map<string, string> {
     const chart = chartOf(`${heading}: Kvorum's throughput relative to Redis`, bars);
     files.set(join(repository, "docs", "images", `throughput-${group}.svg`), chart);
   }
+  files.set(join(repository, "docs", "images", "breadth.svg"), breadthChartOf(readBreadth()));
   return files;
 }

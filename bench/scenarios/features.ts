@@ -65,7 +65,7 @@ function setting(flag: string, ...values: string[]): Scenario[] {
 }
 
 export const featureScenarios: readonly Scenario[] = [
-  warm({ name: "http", title: "Reading a key over HTTP", fixture, open: openHttp }),
+  warm({ name: "http-get", title: "Reading a key over HTTP", fixture, open: openHttp }),
   delivery(
     "publish",
     "`PUBLISH` to 100 subscribers",

@@ -1,4 +1,5 @@
 // Background work under load: snapshots, mass expiration, backups, and a live import from Redis.
+// Also the CPU time of the tools that move all data.
 import { execFile } from "node:child_process";
 import { promisify } from "node:util";
 import { deployTool } from "../../test/support/deploy-tools.ts";
@@ -6,6 +7,7 @@ import { BUCKET, s3Environment, startS3Server } from "../../test/support/s3-serv
 import { Histogram } from "../load/histogram.ts";
 import { keyOf } from "../load/keys.ts";
 import { repeated, type Sample } from "../measure.ts";
+import { exitedChildrenSeconds, threadCpuSeconds } from "../proc.ts";
 import { P99, SECONDS } from "../report/results.ts";
 import type { Fixture, Run, Scenario, Server } from "../run.ts";
 import { pause, until } from "../servers/children.ts";
@@ -55,13 +57,17 @@ async function underLoad(
   };
 }
 
-async function snapshot(server: Server, run: Run): Promise<Sample> {
+function untilSaved({ port }: Server): Promise<unknown> {
   const isSaved = async (): Promise<boolean> =>
-    (await infoFields(server.port, "persistence")).get("rdb_bgsave_in_progress") === "0";
-  await until("no snapshot is being written", [], isSaved);
+    (await infoFields(port, "persistence")).get("rdb_bgsave_in_progress") === "0";
+  return until("no snapshot is being written", [], isSaved);
+}
+
+async function snapshot(server: Server, run: Run): Promise<Sample> {
+  await untilSaved(server);
   return underLoad(server, run, async () => {
     await request(server.port, "BGSAVE");
-    await until("the snapshot is written", [], isSaved);
+    await untilSaved(server);
   });
 }
 
@@ -125,6 +131,61 @@ async function importLag({ cluster, port }: Server, run: Run): Promise<Sample> {
   return { "median lag ms": median(lags), "longest lag ms": Math.max(...lags) };
 }
 
+/** Returns the CPU seconds of a tool and of the server that it uses. */
+async function costOfTool(server: Server, ...args: string[]): Promise<number> {
+  const used = (): number => exitedChildrenSeconds() + threadCpuSeconds(server.pids());
+  const before = used();
+  await promisify(execFile)(server.cluster!.command, [...args, "-p", `${server.port}`]);
+  return used() - before;
+}
+
+/** Starts a killed server, and returns its CPU seconds until it serves `keys` keys. */
+async function costOfStart(server: Server, keys: number): Promise<number> {
+  server.launch(0);
+  if ((await request(await server.leaderPort(), "DBSIZE")) !== keys)
+    throw new Error(`${server.name} started with a wrong number of keys`);
+  return threadCpuSeconds(server.pids());
+}
+
+/** Redis's counterpart of import and restore is its load, and that of the others is `SAVE`. */
+async function moveAllKeys(server: Server, run: Run): Promise<Sample> {
+  const [{ cluster, port }, keys] = [server, run.scaled(MANY_KEYS)];
+  // A snapshot that the loading of the keys has started is not a cost of the first tool.
+  await untilSaved(server);
+  if (cluster === undefined) {
+    const before = threadCpuSeconds(server.pids());
+    await request(port, "SAVE");
+    const save = threadCpuSeconds(server.pids()) - before;
+    await server.kill(0);
+    const load = await costOfStart(server, keys);
+    return {
+      "import CPU s": load,
+      "restore CPU s": load,
+      "export CPU s": save,
+      "backup CPU s": save,
+    };
+  }
+  const [place, file] = [`${run.children.directory}/backup`, `${run.children.directory}/dump.rdb`];
+  const backup = await costOfTool(server, "backup", place);
+  const exported = await costOfTool(server, "export", file);
+  await server.kill(0);
+  await cluster.wipe(0);
+  const before = exitedChildrenSeconds();
+  await promisify(execFile)(cluster.command, ["restore", place, "--to", cluster.nodes[0]!.data]);
+  const restore = exitedChildrenSeconds() - before + (await costOfStart(server, keys));
+  await server.kill(0);
+  await cluster.wipe(0);
+  await costOfStart(server, 0);
+  const imported = await costOfTool(server, "import", file);
+  if ((await request(port, "DBSIZE")) !== keys) throw new Error("a key was not imported");
+  return {
+    "import CPU s": imported,
+    "restore CPU s": restore,
+    "export CPU s": exported,
+    "backup CPU s": backup,
+  };
+}
+
 const COLD = { rounds: 3, isCold: true };
 const gigabyte: Fixture = {
   fsync: "always",
@@ -169,5 +230,13 @@ export const maintenanceScenarios: readonly Scenario[] = [
     title: "A live import of 32,000 writes per second",
     fixture: { fsync: "always" },
     sample: importLag,
+  }),
+  repeated({
+    ...COLD,
+    name: "tools",
+    title: "CPU time to import, restore, export and back up a million keys",
+    fixture: { fsync: "no", load: (server, run) => loadKeys(server, run, MANY_KEYS) },
+    peers: ["redis"],
+    sample: moveAllKeys,
   }),
 ];
