@@ -68,16 +68,17 @@ export function applyCollecting(
   const { disk, trees } = context.keyspace;
   const { memory = [], flags } = command;
   const collects = memory.includes("collects") && flags.includes("readonly");
-  if (!collects || disk === null || !(reply instanceof RespWriter))
+  const resp = reply instanceof RespWriter ? reply : null;
+  if (!collects || disk === null || (resp === null && reply.discard === undefined))
     return command.apply(context, args, reply);
   const { pager, reader } = disk;
   const { cache } = reader;
-  const replyBytesMax = Math.max(reply.replyBytesMax, limits.defaultReplyBytesMax);
+  const replyBytesMax = Math.max(reply.replyBytesMax ?? 0, limits.defaultReplyBytesMax);
   const bytesMax = Math.max(cache.overloadBytesMax, replyBytesMax);
   // A command that does not report its copies keeps all pages that it passes.
   const keepsPages = !memory.includes("reportsCopies");
   const [from, copiedBefore, overloadBefore] = [
-    reply.length,
+    resp?.length ?? 0,
     pager.copiedBytes,
     cache.overloadBytes,
   ];
@@ -95,7 +96,8 @@ export function applyCollecting(
     if (!(error instanceof TooMuchCollected)) throw error;
     // The cursor of the interrupted command must not be reused.
     trees.layoutChanges++;
-    reply.truncate(from);
+    resp?.truncate(from);
+    reply.discard?.();
     reply.error(errorOf(bytesMax));
   } finally {
     trees.observer = observer;

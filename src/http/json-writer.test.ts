@@ -1,5 +1,5 @@
-// Tests that a read gives the same JSON whether it writes it directly, or its reply is converted
-// from RESP, as in a transaction that writes.
+// Tests that a command gives the same JSON whether it writes it directly, or its reply is converted
+// from RESP, as with an idempotency token.
 import { afterAll, beforeAll, expect, test } from "vitest";
 import { changeLimits, limits } from "../base/limits/limits.ts";
 import { ReplyReader } from "../resp/reply-reader.ts";
@@ -40,13 +40,14 @@ beforeAll(async () => {
 });
 afterAll(() => http.close());
 
-async function post(path: string, json: unknown, encoding?: string): Promise<unknown> {
+async function post(path: string, json: unknown, encoding?: string, token?: string) {
   const headers = {
-    authorization: "Bearer any",
+    ...(!path.includes("v1") && { authorization: "Bearer any" }),
+    ...(token && { "idempotency-key": token }),
     ...(encoding && { "upstash-encoding": encoding }),
   };
-  const init = { method: "POST", body: JSON.stringify(json) };
-  const response = await http.request(path, path.includes("v1") ? init : { ...init, headers });
+  const init = { method: "POST", body: JSON.stringify(json), headers };
+  const response = await http.request(path, init);
   return http.runUntil(response.json());
 }
 
@@ -60,11 +61,37 @@ test("a read writes JSON, and not RESP", async () => {
   const options = { remote: "", user: OWNER, sharesInput: true, encoder: jsonWriters.utf8 };
   const client = new LocalClient(http.tester.server, options);
   const reply = await http.runUntil(client.call("SMEMBERS", "set"));
-  const commands = [["MULTI"], ["SCARD", "set"], ["GET", "set"], ["GET", "none"], ["EXEC"]];
+  const commands = [["MULTI"], ["HGET", "hash", "b"], ["GET", "set"], ["GET", "none"], ["EXEC"]];
   const { items } = (await http.runUntil(client.callAll(commands))).at(-1);
   client.close();
   const texts = [reply, ...items].map((each) => each instanceof EncodedReply && String(each.bytes));
-  expect(texts).toEqual(['{"result":["a"]}', '{"result":1}', false, '{"result":null}']);
+  expect(texts).toEqual(['{"result":["a"]}', '{"result":"1"}', false, '{"result":null}']);
+});
+
+test("so do a write, a read that waits for it, and a transaction that writes", async () => {
+  const options = { remote: "", user: OWNER, sharesInput: true, encoder: jsonWriters.utf8 };
+  const client = new LocalClient(http.tester.server, options);
+  const lines = [
+    "RPUSH q a b c",
+    "LPOP q 1",
+    "LRANGE q 0 -1",
+    "MULTI",
+    "RPOP q 2",
+    "DEL q",
+    "EXEC",
+  ];
+  const replies = await http.runUntil(client.callAll(lines.map((line) => line.split(" "))));
+  client.close();
+  const texts = [...replies.slice(0, 3), ...replies.at(-1).items].map((each) =>
+    each instanceof EncodedReply ? String(each.bytes) : each.text,
+  );
+  expect(texts).toEqual([
+    "3",
+    '{"result":["a"]}',
+    '{"result":["b","c"]}',
+    '{"result":["c","b"]}',
+    "0",
+  ]);
 });
 
 test("strings of all kinds are exact", async () => {
@@ -83,6 +110,7 @@ test("a batch and a transaction have the same results", async () => {
   const withWrite = [...READS, ["DEL", "none"]];
   const { results } = await post("/v1/transaction", { commands: withWrite });
   expect(results.slice(0, -1)).toEqual(batch.results);
+  expect(await post("/v1/transaction", { commands: withWrite }, "", "token")).toEqual({ results });
   expect(batch.results.slice(6).map(({ value }) => JSON.stringify(value))).toEqual([
     '{"7":"3","b":"1","__proto__":"2"}',
     '[[{"base64":"/w=="},"1"]]',
@@ -96,7 +124,10 @@ test("a batch and a transaction have the same results", async () => {
   for (const encoding of [undefined, "base64"]) {
     const expected = await post("/upstash/pipeline", READS, encoding);
     expect(await post("/upstash/multi-exec", READS, encoding)).toEqual(expected);
-    expect((await post("/upstash/multi-exec", withWrite, encoding)).slice(0, -1)).toEqual(expected);
+    for (const token of [undefined, `token-${encoding}`]) {
+      const replies = await post("/upstash/multi-exec", withWrite, encoding, token);
+      expect(replies.slice(0, -1)).toEqual(expected);
+    }
   }
 });
 
@@ -156,4 +187,8 @@ test("a read that is too long as JSON fails alone", async () => {
   expect(await post("/v1/transaction", { commands })).toMatchObject({ code: "TOO_LARGE" });
   const withWrite = { commands: [...commands, ["DEL", "none"]] };
   expect(await post("/v1/transaction", withWrite)).toMatchObject({ code: "UNCERTAIN" });
+  const removal = { commands: [["GETDEL", "zeros"], commands[1], ["EXISTS", "zeros"]] };
+  expect(await post("/v1/batch", removal)).toMatchObject({
+    results: [{ value: { code: "UNCERTAIN" } }, { value: 1 }, { value: 0 }],
+  });
 });

@@ -1,5 +1,5 @@
-// Writes command replies as JSON text. A read writes to it directly, so that its elements become
-// neither RESP nor JavaScript values. Other replies are converted from their parsed form.
+// Writes command replies as JSON text. A command writes to it directly, so that its elements become
+// neither RESP nor JavaScript values. Stored and forwarded replies are converted from RESP.
 import { isUtf8 } from "node:buffer";
 import { bufferPool } from "../base/buffer-pool.ts";
 import { copyBytes, viewOf } from "../base/bytes.ts";
@@ -49,7 +49,7 @@ export class JsonWriter implements ReplyWriter {
   #open: OpenAggregate | null = null;
   /** Whether the current reply is a command's outcome, which is wrapped in an object. */
   #isOutcome = false;
-  /** The session's writer, during a read. */
+  /** The session's writer, while a command writes its reply. */
   #session: RespWriter | null = null;
   #sessionStart = 0;
   /** Whether the next value is the reply of EXEC, whose elements are separate outcomes. */
@@ -68,20 +68,34 @@ export class JsonWriter implements ReplyWriter {
     this.#session?.onLongReply();
   }
 
-  /** Starts the outcome of a read. An error goes to `session` unchanged, which counts it. */
-  beginRead(session: RespWriter, isTransaction = false): ReplyWriter {
+  /**
+   * Starts the outcome of a command. An error, a status or an integer goes to `session` unchanged,
+   * because the session and the endpoints examine these. So does a reply that is already RESP.
+   */
+  begin(session: RespWriter, isTransaction = false): ReplyWriter {
     this.#reset(session);
     this.#sessionStart = session.length;
     this.#isTransaction = isTransaction;
     return this;
   }
 
-  endRead(): void {
+  end(isRead: boolean): void {
     if (this.#isTooLong) {
+      const { code, message } = tooLongForJson(isRead);
       this.#session!.truncate(this.#sessionStart);
-      this.#session!.error(`TOO_LARGE ${tooLongForJson(true).message}`);
+      this.#session!.error(`${code} ${message}`);
     }
     this.#reset(null);
+  }
+
+  discard(): void {
+    this.#length = 0;
+    this.#open = null;
+  }
+
+  /** The session's writer, if the next value is a whole reply. */
+  get #direct(): RespWriter | null {
+    return this.#open === null ? this.#session : null;
   }
 
   /** Returns what `write` writes, or null if it is too long. Release it to the buffer pool. */
@@ -150,6 +164,7 @@ export class JsonWriter implements ReplyWriter {
   }
 
   simple(text: string): void {
+    if (this.#direct !== null) return this.#direct.simple(text);
     // Upstash's clients expect the status OK without encoding, but only as the whole result.
     if (this.format !== "base64" || (text === "OK" && this.#open === null))
       this.#scalar("status", text);
@@ -157,14 +172,15 @@ export class JsonWriter implements ReplyWriter {
   }
 
   error(text: string): void {
-    if (this.#open === null && this.#session !== null) this.#session.error(text);
+    if (this.#direct !== null) this.#direct.error(text);
     else if (this.protocol === 3) this.#scalar("error", Problem.ofReply(text));
     else if (this.#open !== null) this.bulkText(text);
     else this.text(JSON.stringify({ error: unmarkScriptError(text) ?? text }));
   }
 
   integer(value: number): void {
-    this.#scalar("integer", value);
+    if (this.#direct !== null) this.#direct.integer(value);
+    else this.#scalar("integer", value);
   }
 
   integerText(digits: string): void {
@@ -178,7 +194,7 @@ export class JsonWriter implements ReplyWriter {
   }
 
   bulk(bytes: Uint8Array, view: DataView, offset: number, length: number): void {
-    this.#begin("string");
+    this.#beginValue("string");
     if (length > LOOP_BYTES_MAX || !this.#shortString(bytes, view, offset, offset + length)) {
       const whole = Buffer.from(bytes.buffer, bytes.byteOffset + offset, length);
       this.#isTooLong ||= !jsonFits(whole, limits.httpJsonBytesMax - this.#length);
@@ -186,7 +202,7 @@ export class JsonWriter implements ReplyWriter {
       else if (this.format !== "base64") this.text(JSON.stringify(jsonBytes(whole)));
       else for (const part of ['"', whole.toString("base64"), '"']) this.text(part);
     }
-    this.#end();
+    this.#endValue();
   }
 
   bulkText(text: string): void {
@@ -245,13 +261,14 @@ export class JsonWriter implements ReplyWriter {
   }
 
   raw(bytes: Uint8Array): void {
-    convertReplies(bytes, this);
+    if (this.#direct !== null) this.#direct.raw(bytes);
+    else convertReplies(bytes, this);
   }
 
   #scalar(type: string, value: unknown): void {
-    this.#begin(type);
+    this.#beginValue(type);
     this.text(typeof value === "number" ? String(value) : JSON.stringify(value));
-    this.#end();
+    this.#endValue();
   }
 
   /** Returns false, and writes nothing, if the bytes have control characters or are not UTF-8. */
@@ -283,14 +300,14 @@ export class JsonWriter implements ReplyWriter {
   }
 
   #aggregate(type: string, count: number, starts: number[] | null, labels: string[] | null): void {
-    this.#begin(type);
+    this.#beginValue(type);
     if (labels === null) this.text(starts === null ? "[" : "{");
     this.#open = { outer: this.#open, count, written: -1, starts, labels };
-    this.#end();
+    this.#endValue();
   }
 
   /** Writes what precedes a value. */
-  #begin(type: string): void {
+  #beginValue(type: string): void {
     const open = this.#open;
     if (open === null) {
       if (this.#isOutcome)
@@ -307,7 +324,7 @@ export class JsonWriter implements ReplyWriter {
   }
 
   /** Counts a value, and closes the aggregates that it completes. */
-  #end(): void {
+  #endValue(): void {
     for (let open = this.#open; open !== null; open = this.#open = open.outer) {
       if (++open.written < open.count) return;
       this.text((open.starts ?? open.labels) === null ? "]" : "}");

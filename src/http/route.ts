@@ -69,7 +69,7 @@ export interface HttpCall<Query = unknown, Body = unknown> {
   readonly request: FastifyRequest;
   readonly reply: FastifyReply;
   readonly user: RequestUser;
-  /** The format in which reads write their replies, or null if the endpoint examines them. */
+  /** The format in which commands write their replies, or null if the endpoint examines them. */
   readonly format: JsonFormat | null;
   readonly query: Query;
   readonly body: Body;

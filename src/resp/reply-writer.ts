@@ -52,6 +52,8 @@ export interface ReplyWriter extends ReplyRecipient {
   push(count: number): void;
   /** Writes a reply, or a part of one, that is already encoded in the client's protocol. */
   raw(bytes: Uint8Array): void;
+  /** Discards the current command's unfinished reply. A `RespWriter` has `truncate` instead. */
+  discard?(): void;
 }
 
 /** Discards everything that is written. Followers use it for the commands that they apply. */

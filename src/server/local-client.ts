@@ -16,7 +16,7 @@ import {
   DEFAULT_READ_CONSISTENCY,
 } from "../replica/reads/read-consistency.ts";
 import type { Session } from "./core/session.ts";
-import type { ErrorCause, ReadEncoder } from "./core/session-state.ts";
+import type { ErrorCause, ReplyEncoder } from "./core/session-state.ts";
 import type { Precondition } from "./core/users.ts";
 
 /** The most bytes passed to the session at a time, as in a socket read. */
@@ -151,8 +151,8 @@ export interface LocalClientOptions {
    */
   readonly isEmbedded?: boolean;
   readonly protocol?: number;
-  /** With an encoder and `sharesInput`, the reply of a read may be an `EncodedReply`. */
-  readonly encoder?: ReadEncoder | null;
+  /** With an encoder and `sharesInput`, a reply may be an `EncodedReply`. */
+  readonly encoder?: ReplyEncoder | null;
   readonly sharesInput?: ReplyReader["sharesInput"];
 }
 
@@ -204,7 +204,7 @@ export class LocalClient {
     session.protocol = options.protocol ?? 2;
     session.state.readConsistency = options.readConsistency ?? DEFAULT_READ_CONSISTENCY;
     session.state.causes = this.#causes;
-    session.state.readEncoder = options.encoder ?? null;
+    session.state.encoder = options.encoder ?? null;
     session.state.isInProcess = true;
     session.state.isEmbedded = options.isEmbedded === true;
     if (options.user === null) return;

@@ -350,6 +350,10 @@ const LAYOUTS = [
     flags: ["--maxmemory", "16mb", "--engine", "disk", "--compression", "lz4"],
     data: coldData,
     rows: COLD_READS,
+    httpRows: [
+      ["SUNION", ["SUNION", "set", "missing"], 400],
+      ["HGETALL", ["HGETALL", "hash"], 413],
+    ],
   },
   { ...UNLIMITED, name: "no memory limit" },
   { ...UNLIMITED, name: "shards without a memory limit", shards: 4, rows: SPREAD_REMOVALS },

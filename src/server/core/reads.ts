@@ -10,7 +10,6 @@ import type { CommandEntry } from "./command-entry.ts";
 import { Dispatch, type DispatchResult, type FinalDispatch } from "./feature.ts";
 import type { RespServer } from "./resp-server.ts";
 import type { Session } from "./session.ts";
-import type { ReadEncoder } from "./session-state.ts";
 import {
   DEFAULT_READ_CONSISTENCY,
   type ReadConsistency,
@@ -34,12 +33,12 @@ export function readNow(
   entry.calls++;
   server.batch.readAhead.isRequested = true;
   const { length: from, errors } = writer;
-  const encoder = session.state.readEncoder && usableEncoderOf(session);
+  const encoder = session.state.encoder && session.usableEncoder;
   try {
-    const reply = encoder?.beginRead(writer) ?? writer;
+    const reply = encoder?.begin(writer) ?? writer;
     if (entry.isFast) runFast(server, entry, context, args, reply);
     else runTimed(session, entry, context, args, reply);
-    encoder?.endRead();
+    encoder?.end(true);
   } catch (error) {
     // A key that is not among the arguments could not be checked in advance, and its value was
     // corrupt.
@@ -51,11 +50,6 @@ export function readNow(
   if (writer.length - from > server.replies.batchBytesMax || writer.overflowed)
     session.output.rejectIfTooLong(from);
   if (writer.errors !== errors) session.meter?.checkReply(writer, from);
-}
-
-/** Returns null if the reply must be RESP, for a filter or the limit on values from disk. */
-export function usableEncoderOf({ state, hidesKeys, server }: Session): ReadEncoder | null {
-  return hidesKeys || server.batch.hasColdValues ? null : state.readEncoder;
 }
 
 /** Runs a constant-time read. Only a sample of these reads is timed, for statistics. */

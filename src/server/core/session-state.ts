@@ -18,11 +18,11 @@ import type { ClusterLevel } from "./cluster-level.ts";
 import type { NodeServices } from "./server-options.ts";
 import type { ShardDetail } from "../report/cluster-report.ts";
 
-/** Writes the replies of an in-process client's immediate reads in its own format, not as RESP. */
-export interface ReadEncoder {
+/** Writes the replies of an in-process client in its own format, not as RESP. */
+export interface ReplyEncoder {
   /** @param isTransaction The reply stays a RESP array, and each of its elements is encoded. */
-  beginRead(session: RespWriter, isTransaction?: boolean): ReplyWriter;
-  endRead(): void;
+  begin(session: RespWriter, isTransaction?: boolean): ReplyWriter;
+  end(isRead: boolean): void;
 }
 
 /** The per-connection state that commands read and modify. */
@@ -48,7 +48,9 @@ export class SessionState {
   isLoad = true;
   /** For an in-process client, the causes of error replies by sequence number. Otherwise null. */
   causes: Map<number, ErrorCause> | null = null;
-  readEncoder: ReadEncoder | null = null;
+  encoder: ReplyEncoder | null = null;
+  /** The sequence number of the latest EXEC. */
+  execSequence = -1;
   /** The modes in which the client receives data that it did not request. */
   isSubscribed = false;
   isMonitor = false;

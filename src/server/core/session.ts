@@ -5,6 +5,7 @@ import type { DataCommand } from "../../commands/command.ts";
 import type { Connection, ConnectionHandler } from "../../platform/network.ts";
 import type { ReplyTarget } from "../../replica/reply-target.ts";
 import type { Args } from "../../resp/args.ts";
+import type { ReplyWriter } from "../../resp/reply-writer.ts";
 import type { RespWriter } from "../../resp/writer.ts";
 import { limits } from "../../base/limits/limits.ts";
 import { keyScopeOf } from "./cluster-masters.ts";
@@ -32,7 +33,7 @@ import {
   DEFAULT_READ_CONSISTENCY,
 } from "../../replica/reads/read-consistency.ts";
 import { restoreScriptError } from "./script-errors.ts";
-import { SessionState } from "./session-state.ts";
+import { type ReplyEncoder, SessionState } from "./session-state.ts";
 import { type Failure, notExecuted } from "../../replica/outcome.ts";
 import { auditCommand } from "./audit.ts";
 import { clientArgsOf, timedEntryOf } from "./slow-commands.ts";
@@ -102,6 +103,11 @@ export class Session implements ConnectionHandler, ReplyTarget {
 
   get hidesKeys(): boolean {
     return this.order.hasFilters;
+  }
+
+  /** The client's encoder, unless a filter needs the reply as RESP. */
+  get usableEncoder(): ReplyEncoder | null {
+    return this.order.hasFilters ? null : this.state.encoder;
   }
 
   /** The number of bytes of buffered input. */
@@ -332,7 +338,7 @@ export class Session implements ConnectionHandler, ReplyTarget {
     }
     entry.calls++;
     const sequence = this.order.issued++;
-    const reply = this.openReply(sequence);
+    this.openReply(sequence);
     const { clock, writer } = server;
     const { isFast, sampling } = entry;
     const errorsBefore = writer.errors;
@@ -340,7 +346,7 @@ export class Session implements ConnectionHandler, ReplyTarget {
     const startMs = isTimed ? clock.monotonicMs() : 0;
     const command = server.sessionCommands[entry.index];
     invariant(command !== undefined, "a command that is not a data command is a session command");
-    command.run(this, args, reply);
+    command.run(this, args, writer);
     const hasFailed = writer.errors !== errorsBefore;
     if (hasFailed) entry.failedCalls++;
     if (!isTimed) sampling.countUntimed(1);
@@ -418,11 +424,12 @@ export class Session implements ConnectionHandler, ReplyTarget {
 
   // ---- replies
 
-  openReply(_sequence: number): RespWriter {
-    const server = this.server;
+  openReply(sequence: number): ReplyWriter {
+    const { server, state } = this;
     server.replies.writeFor(this);
     this.order.replyStart = server.writer.length;
-    return server.writer;
+    const encoder = state.encoder && this.usableEncoder;
+    return encoder?.begin(server.writer, sequence === state.execSequence) ?? server.writer;
   }
 
   openReplies(sequence: number): RespWriter | null {
@@ -450,6 +457,7 @@ export class Session implements ConnectionHandler, ReplyTarget {
     // Queued reads all run in one iteration, so pausing the input cannot bound their replies.
     const { replyStart, parkedBytes } = this.order;
     const { writer, replies } = this.server;
+    if (this.state.encoder !== null) this.usableEncoder?.end(isRead);
     if (isRead) this.output.rejectIfTooLong(replyStart, replyStart + parkedBytes);
     else if (writer.overflowed) writer.rejectOverflow(replyStart, false);
     if (writer.bytes[replyStart] === MINUS) this.meter?.checkReply(writer, replyStart);

@@ -20,7 +20,7 @@ import { auditCommand } from "../../core/audit.ts";
 import { type CommandEntry, ONCE_ARGUMENTS } from "../../core/command-entry.ts";
 import { family } from "../../commands/family.ts";
 import { Dispatch, type Feature } from "../../core/feature.ts";
-import { logsReads, readContextOf, readModeOf, usableEncoderOf } from "../../core/reads.ts";
+import { logsReads, readContextOf, readModeOf } from "../../core/reads.ts";
 import type { OpenTransaction, WatchedKeys } from "../../core/transaction-state.ts";
 import { atomicCommands, canRollBack, execCommandOf, rollbackErrorOf } from "./atomic.ts";
 import { onceCommands, tokenErrorOf, wrapExec, submitOnce } from "./once.ts";
@@ -220,6 +220,7 @@ function execute(
   submitter: Submitter,
 ): void {
   session.state.transaction = null;
+  session.state.execSequence = session.order.issued;
   const mode = readModeOf(session);
   const watched = session.state.watched;
   session.state.watched = null;
@@ -299,13 +300,13 @@ function submitExec(
   if (context !== null) {
     order.answered++;
     const from = server.writer.length;
-    const encoder = session.state.readEncoder && usableEncoderOf(session);
-    const reply = encoder?.beginRead(server.writer, true) ?? server.writer;
+    const encoder = session.usableEncoder;
+    const reply = encoder?.begin(server.writer, true) ?? server.writer;
     if (unlessCorrupt(() => execCommand.apply(context, args, reply)) === null) {
       server.writer.truncate(from);
       session.meter?.onCorruptValue();
       server.writer.error(CORRUPT_VALUE_ERROR);
-    } else encoder?.endRead();
+    } else encoder?.end(true);
     session.output.rejectIfTooLong(from);
     session.meter?.checkReply(server.writer, from);
   } else {
