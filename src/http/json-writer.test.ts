@@ -175,6 +175,20 @@ test("a transaction stops encoding once its results together are too long", asyn
   expect(replies.at(-1).text).toMatch(/^TOO_LARGE the read was rejected/);
 });
 
+test("writes that share a session do not fail for each other's size as JSON", async () => {
+  const options = { remote: "", user: OWNER, sharesInput: true, encoder: jsonWriters.utf8 };
+  const client = new LocalClient(http.tester.server, options);
+  const member = Buffer.alloc(14 * 2 ** 20);
+  for (const key of "ab") await http.runUntil(client.call("SADD", key, member));
+  const sent = client.callAll([..."ab"].map((key) => ["SPOP", key]));
+  // The replies of one log entry are written before any of them is sent.
+  http.tester.backend.answer(0);
+  http.tester.backend.answer(0);
+  const replies = await http.runUntil(sent);
+  client.close();
+  expect(replies.map(({ kind }) => kind)).toEqual(["bulk", "bulk"]);
+});
+
 test("a read that is too long as JSON fails alone", async () => {
   await post("/v1/command", { command: ["SETRANGE", "zeros", 17 * 2 ** 20, "a"] });
   const commands = [
@@ -185,6 +199,14 @@ test("a read that is too long as JSON fails alone", async () => {
     results: [{ value: { code: "TOO_LARGE", status: 413 } }, { value: 1 }],
   });
   expect(await post("/v1/transaction", { commands })).toMatchObject({ code: "TOO_LARGE" });
+  const quorum = { method: "POST", headers: { consistency: "quorum" } };
+  for (const [path, json] of [
+    ["/v1/command", { command: commands[0] }],
+    ["/v1/transaction", { commands }],
+  ]) {
+    const response = await http.request(path, { ...quorum, body: JSON.stringify(json) });
+    expect(await http.runUntil(response.json())).toMatchObject({ code: "TOO_LARGE" });
+  }
   const withWrite = { commands: [...commands, ["DEL", "none"]] };
   expect(await post("/v1/transaction", withWrite)).toMatchObject({ code: "UNCERTAIN" });
   const removal = { commands: [["GETDEL", "zeros"], commands[1], ["EXISTS", "zeros"]] };

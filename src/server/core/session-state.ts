@@ -51,6 +51,8 @@ export class SessionState {
   encoder: ReplyEncoder | null = null;
   /** The sequence number of the latest EXEC. */
   execSequence = -1;
+  /** That of the latest logged read. An encoder would take its reply for that of a write. */
+  loggedReadSequence = -1;
   /** The modes in which the client receives data that it did not request. */
   isSubscribed = false;
   isMonitor = false;

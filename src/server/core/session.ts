@@ -70,6 +70,8 @@ export class Session implements ConnectionHandler, ReplyTarget {
   worker: WorkerConnection | null = new WorkerConnection(this);
   /** The writer's error count when `openReplies` was last called. */
   #errorsBefore = 0;
+  /** The encoder of the open reply. */
+  #encoder: ReplyEncoder | null = null;
   /** Whether and when the client closed its sending side. */
   #inputEnded = false;
   #inputEndedMs = 0;
@@ -297,6 +299,7 @@ export class Session implements ConnectionHandler, ReplyTarget {
     const backend = special ?? this.worker ?? server.backend;
     const isLogged = entry.isLogged || logsReads(this);
     const { writtenSlots, database } = this.state;
+    if (isLogged && !entry.isWrite) this.state.loggedReadSequence = sequence;
     if (isLogged && writtenSlots.isTracking) writtenSlots.note(command, args);
     backend.submit(command, isLogged, database, args, this, sequence);
     this.applyBackpressure(entry.isLogged ? 0 : args.count, 1, args);
@@ -428,8 +431,11 @@ export class Session implements ConnectionHandler, ReplyTarget {
     const { server, state } = this;
     server.replies.writeFor(this);
     this.order.replyStart = server.writer.length;
-    const encoder = state.encoder && this.usableEncoder;
-    return encoder?.begin(server.writer, sequence === state.execSequence) ?? server.writer;
+    if (state.encoder === null) return server.writer;
+    // JSON can be six times as long, and the replies that are waiting share one limit.
+    const hasRoom = server.writer.length + this.order.parkedBytes <= server.replies.batchBytesMax;
+    this.#encoder = hasRoom && sequence > state.loggedReadSequence ? this.usableEncoder : null;
+    return this.#encoder?.begin(server.writer, sequence === state.execSequence) ?? server.writer;
   }
 
   openReplies(sequence: number): RespWriter | null {
@@ -457,7 +463,7 @@ export class Session implements ConnectionHandler, ReplyTarget {
     // Queued reads all run in one iteration, so pausing the input cannot bound their replies.
     const { replyStart, parkedBytes } = this.order;
     const { writer, replies } = this.server;
-    if (this.state.encoder !== null) this.usableEncoder?.end(isRead);
+    this.#encoder?.end(isRead);
     if (isRead) this.output.rejectIfTooLong(replyStart, replyStart + parkedBytes);
     else if (writer.overflowed) writer.rejectOverflow(replyStart, false);
     if (writer.bytes[replyStart] === MINUS) this.meter?.checkReply(writer, replyStart);

@@ -240,6 +240,7 @@ function execute(
   const args = execArguments(watched, operations);
   watched?.release();
   const isLogged = transaction.isLogged || logsReads(session);
+  if (isLogged && !transaction.writes) session.state.loggedReadSequence = session.order.issued;
   const command = execCommandOf(transaction);
   if (token === null) submitExec(session, command, isLogged, mode, database, args, submitter);
   else {
