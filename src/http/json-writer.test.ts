@@ -94,6 +94,13 @@ test("so do a write, a read that waits for it, and a transaction that writes", a
   ]);
 });
 
+test("a read with an idempotency token runs again", async () => {
+  const read = () => post("/v1/command", { command: ["GET", "again"] }, "", "read");
+  expect(await read()).toEqual({ type: "null", value: null });
+  await post("/v1/command", { command: ["SET", "again", "1"] });
+  expect(await read()).toEqual({ type: "string", value: "1" });
+});
+
 test("strings of all kinds are exact", async () => {
   const command = ["LRANGE", "list", 0, -1];
   const value = STRINGS.map(jsonBytes);

@@ -18,7 +18,7 @@ applies to the empty key: \`/v1/keys/?key=\`.
 
 **Binary data in JSON.** In requests and responses, valid UTF-8 is a JSON string, and other bytes
 are written as \`{"base64": "..."}\`. A number in a request stands for its decimal text, and is
-never rounded. In a response, an integer beyond 2^53 is a string. A map is an object, or an array of
+never rounded. In a response, a number beyond 2^53 is a string. A map is an object, or an array of
 pairs if a name is binary or repeated, or if the map is nested and its only name is \`base64\`.
 
 **Invalid input** gets status 400 and has no effect. This includes unknown or repeated parameters
@@ -70,7 +70,7 @@ encoded instead, except for the status \`OK\` as a whole result.
 
 A failed request returns \`{"error": "CODE message"}\` with the status from the table at the top of
 this page, but 400 instead of 409. A command that fails while it runs does not stop a pipeline or
-roll back a transaction. The limits of \`/v1/batch\` and \`/v1/transaction\` apply.`;
+roll back a transaction. The size limits and \`Idempotency-Key\` work as for \`/v1\`.`;
 
 /**
  * Headings that differ from their group. Groups are also OpenAPI tags, from which generated clients

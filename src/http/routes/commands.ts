@@ -35,7 +35,7 @@ const command = route({
     "Accepts every command in `docs/reference`, except those that change the state of a " +
     "connection, such as `MULTI`, `SELECT` and `SUBSCRIBE`. A blocking command such as " +
     "`BLPOP` keeps the request open. With `Idempotency-Key`, a write is applied only once, " +
-    "even if it is retried.",
+    "even if it is retried, and a blocking one does not wait.",
   query: readingQuery,
   headers: ["Idempotency-Key"],
   body: z.object({ command: commandSchema }),
@@ -58,8 +58,15 @@ export async function executeCommand(
   args: HttpCommand,
   consistency: ReadConsistency,
 ): Promise<string | Buffer> {
-  const reply = await runCommand(call, database, withToken(call, args), consistency);
-  if (commandKindOf(call, args) === "read") call.context.unsent.markReadOnly(call.request);
+  const isRead = commandKindOf(call, args) === "read";
+  // A read is safe to repeat, so it needs no token.
+  const reply = await runCommand(
+    call,
+    database,
+    isRead ? args : withToken(call, args),
+    consistency,
+  );
+  if (isRead) call.context.unsent.markReadOnly(call.request);
   if (reply.kind === "error" && isScript(args) && causeOf(reply) === undefined)
     throw Problem.ofScript(reply.text);
   return outcomeBody(call, throwIfError(reply));
@@ -107,7 +114,7 @@ export async function executeBatch(
   consistency: ReadConsistency,
 ): Promise<readonly ReplyValue[]> {
   if (idempotencyTokenOf(call) !== undefined) {
-    throw new Problem("ERR", "Idempotency-Key is not supported for a batch: use /v1/transaction");
+    throw new Problem("ERR", "Idempotency-Key is not supported for a batch: use a transaction");
   }
   return runBatch(call, database, args, consistency);
 }
