@@ -1,7 +1,7 @@
 // Tests `kvorum backup` and `kvorum restore` from the command line, against real servers.
 import { cpSync, existsSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { afterAll, expect, test, vi } from "vitest";
+import { afterAll, beforeEach, expect, test, vi } from "vitest";
 import { ProcessCluster } from "../support/process-cluster.ts";
 import { SINGLE_NODE, KvorumServer } from "../support/kvorum-server.ts";
 import { Lab } from "../support/lab.ts";
@@ -20,6 +20,7 @@ import {
 const SOON = { timeout: 120_000, interval: 100 };
 const lab = new Lab();
 
+beforeEach(() => lab.killAll());
 afterAll(() => lab.close());
 
 test("restores users and all types to three nodes while the original still runs", async () => {

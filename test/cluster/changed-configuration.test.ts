@@ -3,7 +3,7 @@
 import { execFileSync } from "node:child_process";
 import { rmSync } from "node:fs";
 import { join } from "node:path";
-import { afterAll, expect, test } from "vitest";
+import { afterAll, beforeEach, expect, test } from "vitest";
 import { freeServerPorts, kvorumPath, READY } from "../support/kvorum-server.ts";
 import { Lab } from "../support/lab.ts";
 import type { Program } from "../support/program.ts";
@@ -12,6 +12,7 @@ import { untilVoters } from "../support/sharded-mode.ts";
 
 const PATIENT = { timeout: 60_000 };
 const lab = new Lab();
+beforeEach(() => lab.killAll());
 afterAll(() => lab.close());
 
 class Node {

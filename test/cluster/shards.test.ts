@@ -3,7 +3,7 @@
 import { once } from "node:events";
 import { type AddressInfo, connect, createServer } from "node:net";
 import { pipeline } from "node:stream";
-import { afterAll, expect, onTestFinished, test } from "vitest";
+import { afterAll, beforeEach, expect, onTestFinished, test } from "vitest";
 import { KvorumServer } from "../support/kvorum-server.ts";
 import { Lab } from "../support/lab.ts";
 import { show } from "../support/reply.ts";
@@ -13,6 +13,7 @@ import { ProcessCluster } from "../support/process-cluster.ts";
 
 const KEYS = Array.from({ length: 1_000 }, (_, at) => `key:${at}`);
 const lab = new Lab();
+beforeEach(() => lab.killAll());
 afterAll(() => lab.close());
 
 async function fill(port: number): Promise<void> {

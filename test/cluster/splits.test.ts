@@ -1,5 +1,5 @@
 // Splits shards of real processes with `kvorum shard split`, under load and across restarts.
-import { afterAll, expect, test, vi } from "vitest";
+import { afterAll, beforeEach, expect, test, vi } from "vitest";
 import { open } from "../../src/index.ts";
 import { KvorumServer } from "../support/kvorum-server.ts";
 import { Lab } from "../support/lab.ts";
@@ -11,6 +11,7 @@ import { repeats } from "../support/scale.ts";
 const KEYS = Array.from({ length: 500 }, (_, at) => `key:${at}`);
 const VALUES = KEYS.map((key) => key.padEnd(500));
 const lab = new Lab();
+beforeEach(() => lab.killAll());
 afterAll(() => lab.close());
 
 async function call(port: number, ...words: string[]): Promise<string[]> {

@@ -86,11 +86,16 @@ export class Lab {
     return program;
   }
 
+  /** Kills all processes. Idle clusters of earlier tests would slow down the later ones. */
+  async killAll(): Promise<void> {
+    await Promise.all([...this.#programs].map((program) => program.kill()));
+  }
+
   /** Kills all remaining processes and removes the directory. */
   async close(): Promise<void> {
     this.#isClosed = true;
     for (const cleanup of this.#cleanups.splice(0)) cleanup();
-    await Promise.all([...this.#programs].map((program) => program.kill()));
+    await this.killAll();
     rmSync(this.directory, { recursive: true, force: true, maxRetries: 20 });
     this.#notifyReaper("folder-removed", this.directory);
     this.#reaper.stdin?.end();

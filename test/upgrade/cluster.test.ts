@@ -1,7 +1,7 @@
 // Starts this build on the data directories of a three-node cluster of each release, which was
 // killed under load, and restores the backups of these clusters. It needs no git history.
 import { join } from "node:path";
-import { afterAll, expect, test } from "vitest";
+import { afterAll, beforeEach, expect, test } from "vitest";
 import { LATEST_LEVEL } from "../../src/base/features.ts";
 import { kvorumPath, KvorumServer, SINGLE_NODE } from "../support/kvorum-server.ts";
 import { Lab } from "../support/lab.ts";
@@ -26,6 +26,7 @@ import { call, FEATURES_LEVEL } from "./features.ts";
 
 const WAIT_MS_MAX = 120_000;
 const lab = new Lab();
+beforeEach(() => lab.killAll());
 afterAll(() => lab.close());
 
 /** Node.js options that continue the clock from the end of a record, so that tokens are valid. */

@@ -1,6 +1,6 @@
 // JSON, delayed entries, expiring members, locks, the change feed and backups survive an upgrade.
 // These tests read the archives in this directory and need no git history.
-import { afterAll, describe, expect, test } from "vitest";
+import { afterAll, beforeEach, describe, expect, test } from "vitest";
 import { resultOf, runOk } from "../backup/helpers.ts";
 import { KvorumServer } from "../support/kvorum-server.ts";
 import { Lab } from "../support/lab.ts";
@@ -19,6 +19,7 @@ import {
 import { repeats } from "../support/scale.ts";
 
 const lab = new Lab();
+beforeEach(() => lab.killAll());
 afterAll(() => lab.close());
 
 const ARCHIVES = RELEASE_TABLE.filter(({ level }) => level >= FEATURES_LEVEL).flatMap(
