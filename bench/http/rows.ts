@@ -69,6 +69,12 @@ export const ROWS: readonly Row[] = [
   keyRow("sorted set of 500", "zset"),
   ...commandRows("LRANGE of 1,000", "LRANGE", "list", "0", "-1"),
   ...commandRows("HGETALL of 500", "HGETALL", "hash"),
+  post("HTTP: transaction of INCR and LRANGE of 1,000", "/v1/transaction", {
+    commands: [
+      ["INCR", "count"],
+      ["LRANGE", "list", "0", "-1"],
+    ],
+  }),
   ...batchRows("100 GETs", GETS),
   ...batchRows("100 SETs", SETS),
   // These come last, because the snapshots that they cause would add to the next rows.
