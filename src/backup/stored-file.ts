@@ -4,7 +4,7 @@ import { createHash } from "node:crypto";
 import { pack } from "../base/byte-cursor.ts";
 import { viewOf } from "../base/bytes.ts";
 import { DbError } from "../base/errors.ts";
-import { crc64 } from "../commands/rdb/crc64.ts";
+import { crc32 } from "../base/checksum.ts";
 import { readAhead } from "../platform/read-ahead.ts";
 import type { BackupStore, FileReader, FileWriter } from "./backup-store.ts";
 import type { StoredFile } from "./recovery-point.ts";
@@ -38,17 +38,14 @@ interface Digest {
   text(): string;
 }
 
-/** A temporary backup uses CRC-64, because SHA-256 would take a fifth of an export's time. */
+/** A temporary backup uses CRC-32, because SHA-256 would take a fifth of an export's time. */
 function digestFor({ isTemporary }: BackupStore): Digest {
   if (isTemporary !== true) {
     const hash = createHash("sha256");
     return { add: (bytes) => hash.update(bytes), text: () => hash.copy().digest("hex") };
   }
-  let sum = { high: 0, low: 0 };
-  return {
-    add: (bytes) => (sum = crc64(bytes, 0, bytes.length, sum)),
-    text: () => `${sum.high} ${sum.low}`,
-  };
+  let sum = 0;
+  return { add: (bytes) => (sum = crc32(bytes, 0, bytes.length, sum)), text: () => `${sum}` };
 }
 
 /** Writes one backup file, and computes its digest. */

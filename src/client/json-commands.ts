@@ -93,11 +93,13 @@ function ownOptionsOf(given: string | JsonSetOptions): JsonSetOptions {
 
 /** Returns the JSONPath in which each number is an array index. */
 export function pathOf(steps: readonly JsonPathSegment[]): string {
-  if (steps.length === 0) return "$";
-  // A negative index before the start would select the first element. A slice selects nothing.
-  const selectorOf = (step: JsonPathSegment): string =>
-    typeof step === "number" && step < -1 ? `${step}:${step + 1}` : JSON.stringify(step);
-  return `$${steps.map((step) => `[${selectorOf(step)}]`).join("")}`;
+  let path = "$";
+  for (const step of steps) {
+    // A negative index before the start would select the first element. A slice selects nothing.
+    const isSlice = typeof step === "number" && step < -1;
+    path += isSlice ? `[${step}:${step + 1}]` : `[${JSON.stringify(step)}]`;
+  }
+  return path;
 }
 
 /** Returns the command that removes an array element. It replies as `JSON.ARRPOP` does. */

@@ -111,7 +111,7 @@ export function countRegisters(size: usize): void {
 
 /** Entry `256 * n + byte` is the CRC-64 of that byte followed by n zero bytes. */
 function fillCrcTables(): void {
-  for (let at: usize = 0; at < 2048; at++) {
+  for (let at: usize = 0; at < 4096; at++) {
     let sum = at < 256 ? <u64>at : load<u64>((at - 256) * 8, CRC_TABLES);
     // The Jones polynomial 0xad93d23594c935a9, bit-reversed.
     for (let bit = 0; bit < 8; bit++) sum = (sum >> 1) ^ ((sum & 1) * 0x95ac9329ac4bc9b5);
@@ -124,13 +124,20 @@ export function crc(size: usize): void {
   if (load<u64>(8, CRC_TABLES) == 0) fillCrcTables();
   let sum = load<u64>(SUMS);
   let at: usize = 0;
-  for (; at + 8 <= size; at += 8) {
-    sum ^= load<u64>(at);
-    const low = (crcOf(sum, 7) ^ crcOf(sum >> 8, 6)) ^ (crcOf(sum >> 16, 5) ^ crcOf(sum >> 24, 4));
-    sum = low ^ ((crcOf(sum >> 32, 3) ^ crcOf(sum >> 40, 2)) ^ (crcOf(sum >> 48, 1) ^ crcOf(sum >> 56, 0)));
-  }
+  // The second word does not depend on the sum, so the processor handles both at the same time.
+  for (; at + 16 <= size; at += 16)
+    sum = crcOfWord(load<u64>(at, 8), 0) ^ crcOfWord(sum ^ load<u64>(at), 8);
   for (; at < size; at++) sum = (sum >> 8) ^ crcOf(sum ^ load<u8>(at), 0);
   store<u64>(SUMS, sum);
+}
+
+@inline function crcOfWord(word: u64, zeros: usize): u64 {
+  return crcOfHalf(word, zeros + 4) ^ crcOfHalf(word >> 32, zeros);
+}
+
+@inline function crcOfHalf(half: u64, zeros: usize): u64 {
+  const low = crcOf(half, zeros + 3) ^ crcOf(half >> 8, zeros + 2);
+  return low ^ (crcOf(half >> 16, zeros + 1) ^ crcOf(half >> 24, zeros));
 }
 
 @inline function crcOf(byte: u64, zeros: usize): u64 {
