@@ -186,8 +186,8 @@ test("writes that share a session do not fail for each other's size as JSON", as
   const options = { remote: "", user: OWNER, sharesInput: true, encoder: jsonWriters.utf8 };
   const client = new LocalClient(http.tester.server, options);
   const member = Buffer.alloc(14 * 2 ** 20);
-  for (const key of "ab") await http.runUntil(client.call("SADD", key, member));
-  const sent = client.callAll([..."ab"].map((key) => ["SPOP", key]));
+  for (const key of ["a", "b"]) await http.runUntil(client.call("SADD", key, member));
+  const sent = client.callAll(["a", "b"].map((key) => ["SPOP", key]));
   // The replies of one log entry are written before any of them is sent.
   http.tester.backend.answer(0);
   http.tester.backend.answer(0);

@@ -6,7 +6,6 @@ import type { Connection, ConnectionHandler } from "../../platform/network.ts";
 import type { ReplyTarget } from "../../replica/reply-target.ts";
 import type { Args } from "../../resp/args.ts";
 import type { ReplyWriter } from "../../resp/reply-writer.ts";
-import type { RespWriter } from "../../resp/writer.ts";
 import { limits } from "../../base/limits/limits.ts";
 import { keyScopeOf } from "./cluster-masters.ts";
 import { admit } from "./admission.ts";
@@ -438,7 +437,7 @@ export class Session implements ConnectionHandler, ReplyTarget {
     return this.#encoder?.begin(server.writer, sequence === state.execSequence) ?? server.writer;
   }
 
-  openReplies(sequence: number): RespWriter | null {
+  openReplies(sequence: number): RespServer["writer"] | null {
     if (!this.order.isDirectFrom(sequence)) return null;
     const { replies, writer } = this.server;
     replies.writeFor(this);
