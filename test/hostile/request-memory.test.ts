@@ -352,7 +352,7 @@ const LAYOUTS = [
     rows: COLD_READS,
     httpRows: [
       ["SUNION", ["SUNION", "set", "missing"], 400],
-      ["HGETALL", ["HGETALL", "hash"], 413],
+      ["HGETALL", ["HGETALL", "hash"], 400],
     ],
   },
   { ...UNLIMITED, name: "no memory limit" },
