@@ -6,8 +6,8 @@ import { bufferPool } from "../base/buffer-pool.ts";
 import type { ReplyRecipient, ReplyWriter } from "./reply-writer.ts";
 import { errorCodeOf } from "./error-replies.ts";
 
-const CR = 0x0d;
 const LF = 0x0a;
+const CRLF = 0x0d0a;
 const PLUS = 0x2b;
 const MINUS = 0x2d;
 const COLON = 0x3a;
@@ -233,17 +233,10 @@ export class RespWriter implements ReplyWriter {
       this.#header(DOLLAR, length);
       return this.#omit(length + 2);
     }
-    const target = this.bytes;
-    target[at++] = DOLLAR;
-    at = this.#digits(at, length);
-    target[at] = CR;
-    target[at + 1] = LF;
-    at += 2;
-    copyBytes(bytes, view, offset, target, this.view, at, length);
-    at += length;
-    target[at] = CR;
-    target[at + 1] = LF;
-    this.length = at + 2;
+    at = this.#putHeader(at, DOLLAR, length);
+    copyBytes(bytes, view, offset, this.bytes, this.view, at, length);
+    this.view.setUint16(at + length, CRLF);
+    this.length = at + length + 2;
   }
 
   bulkText(text: string): void {
@@ -282,14 +275,10 @@ export class RespWriter implements ReplyWriter {
       return;
     }
     const at = this.#reserve(BULK_FRAME_BYTES_MAX);
-    const bytes = this.bytes;
     const from = at + 4; // Skip `$N` and CRLF. N has one digit, as it is at most 9.
-    const end = this.#digits(from, value);
-    bytes[at] = DOLLAR;
-    bytes[at + 1] = 48 + end - from;
-    bytes[at + 2] = bytes[end] = CR;
-    bytes[at + 3] = bytes[end + 1] = LF;
-    this.length = end + 2;
+    const end = putDigits(this.view, from, value | 0);
+    this.#putHeader(at, DOLLAR, end - from);
+    this.#endLine(end);
   }
 
   boolean(value: boolean): void {
@@ -327,28 +316,20 @@ export class RespWriter implements ReplyWriter {
 
   /** Writes a type byte, a non-negative integer below 2^31, and CRLF. */
   #header(type: number, value: number): void {
-    let at = this.#reserve(HEADER_BYTES_MAX);
-    const bytes = this.bytes;
-    bytes[at] = type;
-    at = this.#digits(at + 1, value);
-    bytes[at] = CR;
-    bytes[at + 1] = LF;
-    this.length = at + 2;
+    this.length = this.#putHeader(this.#reserve(HEADER_BYTES_MAX), type, value);
   }
 
-  /** Writes a non-negative integer below 2^31, and returns the offset after it. */
-  #digits(from: number, value: number): number {
-    const { bytes } = this;
-    let at = from;
-    if (value >= 1000) {
-      const high = (value / 1000) | 0;
-      at = this.#digits(at, high);
-      return putThreeDigits(bytes, at, value - high * 1000);
+  /** Writes a header into reserved space, and returns the offset after it. */
+  #putHeader(at: number, type: number, value: number): number {
+    const { view } = this;
+    if (value < 10) {
+      view.setInt32(at, (type << 24) | ((48 + value) << 16) | CRLF);
+      return at + 4;
     }
-    if (value >= 100) return putThreeDigits(bytes, at, value);
-    if (value >= 10) bytes[at++] = 48 + ((value / 10) | 0);
-    bytes[at] = 48 + (value % 10);
-    return at + 1;
+    view.setUint8(at, type);
+    const end = putDigits(view, at + 1, value | 0);
+    view.setUint16(end, CRLF);
+    return end + 2;
   }
 
   #countError(text: string): void {
@@ -369,13 +350,25 @@ export class RespWriter implements ReplyWriter {
   }
 
   #text(type: number, text: string): void {
-    const size =
-      text.length <= LOOP_TEXT_MAX && isAscii(text) ? text.length : Buffer.byteLength(text);
+    if (text.length <= LOOP_TEXT_MAX && this.#putIfAscii(type, text)) return;
+    const size = Buffer.byteLength(text);
     this.#header(type, size);
     const at = this.#reserve(size + 2);
     if (this.overflowed) return this.#omit(size + 2);
     if (size === text.length) this.#putLatin1(at, text);
     else this.#endLine(at + this.bytes.write(text, at));
+  }
+
+  /** Writes a short text in one pass. If it is not ASCII, the length stays unchanged. */
+  #putIfAscii(type: number, text: string): boolean {
+    const { length } = text;
+    const at = this.#putHeader(this.#reserve(length + BULK_FRAME_BYTES_MAX), type, length);
+    if (this.overflowed) return false;
+    const { bytes } = this;
+    let bits = 0;
+    for (let place = 0; place < length; place++) bits |= bytes[at + place] = text.charCodeAt(place);
+    if (bits < 0x80) this.#endLine(at + length);
+    return bits < 0x80;
   }
 
   /** Writes one byte for each character, and CRLF, into reserved space. */
@@ -388,8 +381,7 @@ export class RespWriter implements ReplyWriter {
   }
 
   #endLine(at: number): void {
-    this.bytes[at] = CR;
-    this.bytes[at + 1] = LF;
+    this.view.setUint16(at, CRLF);
     this.length = at + 2;
   }
 
@@ -450,18 +442,13 @@ export class RespWriter implements ReplyWriter {
   }
 }
 
-/** Whether a text has the same bytes in UTF-8 and in latin1. */
-export function isAscii(text: string): boolean {
-  for (let at = 0; at < text.length; at++) if (text.charCodeAt(at) > 0x7f) return false;
-  return true;
-}
-
-/** Writes a number below 1000 as three digits, and returns the offset after them. */
-function putThreeDigits(bytes: Uint8Array, at: number, value: number): number {
-  bytes[at] = 48 + ((value / 100) | 0);
-  bytes[at + 1] = 48 + (((value / 10) | 0) % 10);
-  bytes[at + 2] = 48 + (value % 10);
-  return at + 3;
+/** Writes a non-negative 32-bit integer, and returns the offset after it. */
+function putDigits(view: DataView, from: number, value: number): number {
+  let end = from + 1;
+  for (let rest = value; rest >= 10; rest = (rest / 10) | 0) end++;
+  for (let at = end, rest = value; at > from; rest = (rest / 10) | 0)
+    view.setUint8(--at, 48 + (rest % 10));
+  return end;
 }
 
 /** Removes trailing CR and LF characters, as Redis does for error messages. */

@@ -8,7 +8,6 @@ import { unknownSubcommand } from "../../commands/errors.ts";
 import { displaySyntax } from "../../commands/description/syntax.ts";
 import type { Args } from "../../resp/args.ts";
 import type { ReplyWriter } from "../../resp/reply-writer.ts";
-import { isAscii } from "../../resp/writer.ts";
 import type { SessionCommand } from "../core/feature.ts";
 import type { RespServer } from "../core/resp-server.ts";
 import { CLUSTER_DISABLED, rejectsClusterCommands } from "../core/standalone.ts";
@@ -138,7 +137,7 @@ export function argumentText(args: Args, index: number): string {
 
 /** Writes latin1 text as a bulk string. */
 export function writeBytes(text: string, reply: ReplyWriter): void {
-  if (isAscii(text)) return reply.bulkText(text);
+  if (Buffer.byteLength(text) === text.length) return reply.bulkText(text);
   const bytes = Buffer.from(text, "latin1");
   reply.bulk(bytes, viewOf(bytes), 0, bytes.length);
 }
