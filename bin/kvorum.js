@@ -15,8 +15,10 @@ const needsDescriptors =
 // Arguments that are not valid UTF-8 would lose their original bytes.
 const hasBinaryArgument = argv.some((word) => word.includes("\uFFFD"));
 
+const isTuned = isNodeOnLinux && !["export", "restore"].includes(argv[2]);
+
 // The permission model forbids the call.
-if (isNodeOnLinux && !needsDescriptors && !hasBinaryArgument && process.permission === undefined) {
+if (isTuned && !needsDescriptors && !hasBinaryArgument && process.permission === undefined) {
   const args = ["--max-semi-space-size=4", ...execArgv, fileURLToPath(launcher), ...argv.slice(2)];
   process.execve?.(execPath, [execPath, ...args], { MALLOC_MMAP_THRESHOLD_: "65536", ...env });
 }

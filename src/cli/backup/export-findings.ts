@@ -55,7 +55,8 @@ const MODULE_DEPTH_MAX = 127;
 const [INT64_MIN, UINT64_MAX] = [-(2n ** 63n), 2n ** 64n - 1n];
 /** The state of `CL.THROTTLE` with a fraction of a nanosecond, which redis-cell cannot parse. */
 const FRACTIONAL_RATE = /^\d{19}\+\d+\/\d+$/;
-const RATE_BYTES = { min: 23, max: 64 } as const;
+const RATE_BYTES = { min: 23, max: 64, plusAt: 19 } as const;
+const PLUS = 0x2b;
 
 /** Collects the findings of all keys of one export. */
 export class ExportFindings {
@@ -104,8 +105,8 @@ export class ExportFindings {
 function isFractionalRate({ keyspace }: CommandContext, ref: Ref): boolean {
   const length = keyspace.valueLengthOf(ref);
   if (length < RATE_BYTES.min || length > RATE_BYTES.max) return false;
-  const value = keyspace.valueBytesOf(ref);
-  return FRACTIONAL_RATE.test(Buffer.from(value).toString("latin1"));
+  if (keyspace.bytesOf(ref)[keyspace.valueOffsetOf(ref) + RATE_BYTES.plusAt] !== PLUS) return false;
+  return FRACTIONAL_RATE.test(Buffer.from(keyspace.valueBytesOf(ref)).toString("latin1"));
 }
 
 function inspectStream(

@@ -105,32 +105,38 @@ export class RdbWriter {
 
   /** Appends a key. Databases may occur in any order, and more than once. */
   add(context: CommandContext, database: number, ref: Ref): void {
-    runAllSteps(this.addInSteps(context, database, ref));
+    const { keyspace } = context;
+    if (keyspace.typeOf(ref) !== RecordType.string)
+      return runAllSteps(this.addInSteps(context, database, ref));
+    // A string needs no first pass, and so no copy in between.
+    this.#addKey(context, database, ref, RdbType.string);
+    const [memory, view] = [keyspace.bytesOf(ref), keyspace.viewOf(ref)];
+    this.#out.string(memory, view, keyspace.valueOffsetOf(ref), keyspace.valueLengthOf(ref));
   }
 
   /** Like {@link add}. Nothing else may use the keyspace or this writer between the steps. */
   *addInSteps(context: CommandContext, database: number, ref: Ref): WriteSteps {
-    const { keyspace } = context;
-    const [out, values] = [this.#out, this.#values];
+    if (context.keyspace.typeOf(ref) === RecordType.string) return this.add(context, database, ref);
+    yield* this.#values.prepare(context, ref);
+    this.#addKey(context, database, ref, this.#values.type);
+    yield* this.#values.emit((bytes) => this.#out.raw(bytes));
+  }
+
+  #addKey({ keyspace }: CommandContext, database: number, ref: Ref, type: number): void {
+    const out = this.#out;
     if (database !== this.#database) {
       out.byte(RdbOpcode.database);
       out.count(database);
       this.#database = database;
     }
-    // A string needs no first pass, and so no copy in between.
-    const isString = keyspace.typeOf(ref) === RecordType.string;
-    if (!isString) yield* values.prepare(context, ref);
     const expireAtMs = keyspace.expireAtOf(ref);
     if (expireAtMs !== NO_EXPIRY) {
       out.byte(RdbOpcode.expiryMs);
       out.milliseconds(expireAtMs);
     }
-    out.byte(isString ? RdbType.string : values.type);
+    out.byte(type);
     const [memory, view] = [keyspace.bytesOf(ref), keyspace.viewOf(ref)];
     out.string(memory, view, keyspace.keyOffsetOf(ref), keyspace.keyLengthOf(ref));
-    if (isString)
-      out.string(memory, view, keyspace.valueOffsetOf(ref), keyspace.valueLengthOf(ref));
-    else yield* values.emit((bytes) => out.raw(bytes));
     this.keys++;
   }
 
