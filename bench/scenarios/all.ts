@@ -14,7 +14,7 @@ import { maintenanceScenarios } from "./maintenance.ts";
 import { resourceScenarios, startScenarios } from "./resources.ts";
 import { scalingScenarios } from "./scaling.ts";
 import { searchScenarios } from "./search.ts";
-import { shardingScenarios } from "./sharding.ts";
+import { pipelinedScenarios, shardingScenarios } from "./sharding.ts";
 import { workerScenarios } from "./workers.ts";
 
 type Groups = Readonly<Record<string, readonly Scenario[]>>;
@@ -34,6 +34,7 @@ export const PUBLISHED: Groups = {
 export const GROUPS: Groups = {
   ...PUBLISHED,
   forwarding: forwardingScenarios,
+  sharded: pipelinedScenarios,
   "cross-shard": shardingScenarios,
   uncached: uncachedScenarios,
   features: featureScenarios,

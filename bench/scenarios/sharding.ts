@@ -1,5 +1,5 @@
 // The costs of sharding: the same operations on three nodes with one shard and with three.
-import { keyOf } from "../load/keys.ts";
+import { keyOf, randomSource, SCATTER_PRIME, valueOf } from "../load/keys.ts";
 import { infoSum, warm } from "../measure.ts";
 import type { Run, Scenario, Server } from "../run.ts";
 import { request, save } from "../servers/resp-control.ts";
@@ -9,9 +9,11 @@ import {
   type Context,
   DEPTH,
   GET,
+  KEYS,
   loadBatches,
   loadKeys,
   SET,
+  VALUE_BYTES,
 } from "./commands.ts";
 import { openBullMq } from "./queues.ts";
 
@@ -57,8 +59,6 @@ export const shardingScenarios: readonly Scenario[] = [
   ...commands(context, [
     ["sharded-set", "`SET` without cluster mode", SET],
     ["sharded-get", "`GET` without cluster mode", GET],
-    ["sharded-set-p16", "`SET`, pipelined across shards", { ...SET, depth: DEPTH }],
-    ["sharded-get-p16", "`GET`, pipelined across shards", { ...GET, depth: DEPTH }],
     ["cross-shard-mset", "`MSET` of two keys", alone("MSET {a}key # {b}key #")],
     [
       "cross-shard-multi",
@@ -86,3 +86,58 @@ export const shardingScenarios: readonly Scenario[] = [
   ]),
   warm({ ...context, name: "cross-shard-bullmq", title: "BullMQ jobs", open: openBullMq }),
 ];
+
+const HOT_KEYS = 200;
+const CONNECTIONS = 16;
+const TWO_KEYS_SCRIPT = "redis.call('SET', KEYS[1], ARGV[1]) return redis.call('STRLEN', KEYS[2])";
+
+/** Returns the commands of one operation, whose keys come from `key`. */
+type Commands = (key: () => string, value: string) => string[][];
+
+const ten = <Item>(make: () => Item): Item[] => Array.from({ length: 10 }, make);
+const multi = (first: string, second: string, value: string): string[][] => [
+  ["MULTI"],
+  ["SET", first, value],
+  ["STRLEN", second],
+  ["EXEC"],
+];
+
+const PIPELINED: readonly (readonly [name: string, title: string, Commands])[] = [
+  ["get", "`GET`", (key) => [["GET", key()]]],
+  ["set", "`SET`", (key, value) => [["SET", key(), value]]],
+  [
+    "slot-multi",
+    "`MULTI` in one slot",
+    (key, value) => [key()].flatMap((tag) => multi(`{${tag}}a`, tag, value)),
+  ],
+  ["mget", "`MGET` of ten keys", (key) => [["MGET", ...ten(key)]]],
+  ["mset", "`MSET` of ten keys", (key, value) => [["MSET", ...ten(() => [key(), value]).flat()]]],
+  ["multi", "`MULTI` with two keys", (key, value) => multi(key(), key(), value)],
+  [
+    "script",
+    "A script with two keys",
+    (key, value) => [["EVAL", TWO_KEYS_SCRIPT, "2", key(), key(), value]],
+  ],
+];
+
+/** Ordinary clients send pipelines to one node, which is a follower if there is one shard. */
+export const pipelinedScenarios: readonly Scenario[] = commands(
+  {
+    fixture: { ...context.fixture, fsync: "no", load: loadKeys },
+    turnMs: 200,
+    warmUpOperations: 30_000,
+  },
+  [HOT_KEYS, KEYS].flatMap((keys) =>
+    PIPELINED.map(([name, title, commandsOf]) => {
+      const operation: CommandLoad["operation"] = (_key, at) => {
+        const random = randomSource(Math.imul(at + 1, SCATTER_PRIME));
+        return commandsOf(() => keyOf(random() % keys), valueOf(VALUE_BYTES, at));
+      };
+      return [
+        `sharded-${name}-${keys}`,
+        `${title}, ${keys.toLocaleString("en")} keys`,
+        { clients: CONNECTIONS, depth: DEPTH, isForwarded: true, operation },
+      ] as const;
+    }),
+  ),
+);

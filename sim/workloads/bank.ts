@@ -78,9 +78,11 @@ export class BankWorkload implements Workload {
     const to = this.#accounts[random.between(0, last)]!;
     const amount = random.between(1, 30);
     if (random.chance(0.5)) {
-      const { replies } = await client.send(["EVAL", TRANSFER, "2", from, to, `${amount}`]);
-      if (outcomeOf(replies?.[0]) !== "ok") client.disconnect();
-      return 1;
+      const onward = random.chance(0.3) ? this.#accounts : [];
+      const pairs = [[from, to], ...onward.map((account) => [to, account])];
+      const scripts = pairs.map((pair) => ["EVAL", TRANSFER, "2", ...pair, `${amount}`]);
+      if (!allSucceeded(await client.send(...scripts))) client.disconnect();
+      return scripts.length;
     }
     const seen = await client.send(["WATCH", from], ["GET", from]);
     const shown = seen.replies?.[1];

@@ -10,6 +10,8 @@ import { type WorkloadClient, outcomeOf, plainReply } from "./client.ts";
 import type { Workload } from "./workload.ts";
 
 const STEPS_MAX = 4;
+/** Enough transactions to run as one batch across shards. */
+const PIPELINE_MAX = 8;
 /** The number of appends after which a fresh set of lists is used, so that reads stay short. */
 const ELEMENTS_MAX = 60;
 
@@ -26,18 +28,26 @@ export class ListAppendWorkload implements Workload {
   }
 
   async step(client: WorkloadClient): Promise<number> {
-    const steps = this.#generateSteps(client.random);
-    // A single command is a transaction even without MULTI.
-    const isMulti = steps.length > 1 || client.random.chance(0.3);
-    const commands = steps.map(commandOf);
-    const pipeline = isMulti ? [["MULTI"], ...commands, ["EXEC"]] : commands;
-    const result = await client.send(...pipeline);
-    const last = result.replies?.at(-1);
-    const items = isMulti && last?.kind === "array" ? last.items : last === undefined ? [] : [last];
-    const outcome = outcomeOf(last);
-    this.#record(result, steps, outcome, items);
-    if (outcome !== "ok") client.disconnect();
-    return pipeline.length;
+    const { random } = client;
+    const count = random.chance(0.2) ? random.between(2, PIPELINE_MAX) : 1;
+    const transactions = Array.from({ length: count }, () => {
+      const steps = this.#generateSteps(random);
+      // A single command is a transaction even without MULTI.
+      const isMulti = steps.length > 1 || random.chance(0.3);
+      const commands = steps.map(commandOf);
+      return { steps, isMulti, commands: isMulti ? [["MULTI"], ...commands, ["EXEC"]] : commands };
+    });
+    const result = await client.send(...transactions.flatMap(({ commands }) => commands));
+    let [sent, isOk] = [0, true];
+    for (const { steps, isMulti, commands } of transactions) {
+      sent += commands.length;
+      const last = result.replies?.[sent - 1];
+      const items = isMulti && last?.kind === "array" ? last.items : last ? [last] : [];
+      this.#record(result, steps, outcomeOf(last), items);
+      isOk &&= outcomeOf(last) === "ok";
+    }
+    if (!isOk) client.disconnect();
+    return sent;
   }
 
   async readAll(client: WorkloadClient): Promise<void> {

@@ -206,6 +206,7 @@ export const FAILPOINTS = [
   "sessionQueue.pipeline.split",
   "sessionQueue.pipeline.batched",
   "sessionQueue.pipeline.changed",
+  "reads.validated",
   "sessionQueue.shared.requeued",
   "sessionQueue.rerouted",
   "sessionQueue.reply.found",

@@ -23,7 +23,7 @@ test("each feature keeps its level", () => {
       importLocks
       atomicReads indexFailures
       mergedMasters searchWindows defaultDialect txnSessions scanWithUsage nodeTokens
-      oversizedData`;
+      oversizedData batchedOperations`;
   const words = LEVELS.slice(1).flatMap(({ level, features }) => [`${level}`].concat(features));
   expect(words).toEqual(pinned.trim().split(/\s+/));
   expect(Object.keys(LEVEL_OF)).toEqual(LEVELS.flatMap(({ features }) => features));

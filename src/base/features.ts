@@ -65,6 +65,7 @@ export const LEVELS = [
       "scanWithUsage",
       "nodeTokens",
       "oversizedData",
+      "batchedOperations",
     ],
   },
 ] as const;

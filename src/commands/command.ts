@@ -515,8 +515,6 @@ export interface DataCommand extends CommandDescription, OptionalRules {
   readonly crossShard?: CrossShardRule | undefined;
   /** For a blocking command: how it waits for data. */
   readonly waits?: BlockingSpec | undefined;
-  /** Whether the write is cheap and has a short reply, whatever its keys contain. */
-  readonly isShort?: boolean | undefined;
 }
 
 /** Returns whether a key and its value are in memory. If they are not, it requests them. */

@@ -81,7 +81,6 @@ function commandFrom(group: string, row: RowFields): DataCommand {
     loadDerivedKeys: row.loadDerivedKeys,
     crossShard: row.crossShard,
     waits: row.waits,
-    isShort: row.isShort,
     events: row.events,
     feed: row.feed,
     replay: row.replay,

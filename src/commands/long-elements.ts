@@ -5,6 +5,7 @@ import type { Ref } from "../storage/keyspace.ts";
 import type { Keyspace } from "../storage/keyspace-interface.ts";
 import type { CollectionValue } from "../storage/values.ts";
 import type { PinnedValue, ValuePool } from "../storage/collections/value-pool.ts";
+import { unlessCorrupt } from "../storage/disk/value-log.ts";
 import type { Args } from "../resp/args.ts";
 import type { ReplyWriter } from "../resp/reply-writer.ts";
 import { integerArgument, readKey } from "./arguments.ts";
@@ -174,4 +175,22 @@ function beginElements<Value extends CollectionValue>(
     head: (reply) => shape.writeHeader(reply, count),
     release: () => pinned.release(),
   };
+}
+
+/**
+ * Whether a read would take too long without yielding.
+ *
+ * @param keys The number of keys in the database.
+ */
+export function isLongRead(
+  long: LongReadSpec,
+  keyspace: Keyspace,
+  database: number,
+  args: Args,
+  keys: number,
+): boolean {
+  if (!long.isLong(args, keys)) return false;
+  if (long.isValueLong === undefined) return true;
+  // If the value is corrupt, the ordinary read reports it.
+  return unlessCorrupt(() => long.isValueLong!(args, keyspace, database)) ?? false;
 }

@@ -36,6 +36,8 @@ export interface DoneOutcome {
   readonly reply: Uint8Array;
   /** The run time in microseconds, if the operation ran on this node and was timed. */
   usec?: number | undefined;
+  /** The encoded operation that took this time. In a pipeline, it is the slowest one. */
+  timed?: Uint8Array | undefined;
 }
 
 /** The result of submitting an operation. */

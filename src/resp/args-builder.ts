@@ -52,9 +52,22 @@ export function argsFrom(args: Args, from: number): Args {
   return inner;
 }
 
+/** Returns the arguments at these indexes, starting with the name. The memory is shared. */
+export function argsAt(args: Args, indexes: readonly number[]): Args {
+  const chosen = new Args(indexes.length);
+  chosen.setMemory(args.bytes, args.view);
+  for (const index of indexes) {
+    chosen.offsets[chosen.count] = args.offsets[index]!;
+    chosen.lengths[chosen.count++] = args.lengths[index]!;
+  }
+  return chosen;
+}
+
 /** Lists the arguments from index `from` up to, but not including, `end`. The memory is shared. */
 export function argumentsOf(args: Args, from: number, end: number = args.count): Uint8Array[] {
-  return Array.from({ length: end - from }, (_, at) => args.bytesAt(from + at));
+  const all: Uint8Array[] = [];
+  for (let index = from; index < end; index++) all.push(args.bytesAt(index));
+  return all;
 }
 
 /** Lists the arguments from index `from` on, as latin1 text. */

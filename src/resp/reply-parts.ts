@@ -5,8 +5,7 @@ const LF = 0x0a;
 const MINUS = 0x2d;
 /** The length of the header of an array with two elements. */
 export const PAIR_HEAD_BYTES = 4;
-/** For each aggregate type, the number of values per item that its header counts. */
-const VALUES_BY_TYPE: Readonly<Record<string, number>> = { "*": 1, "~": 1, ">": 1, "%": 2 };
+const [BULK, VERBATIM, BULK_ERROR, ARRAY, SET, PUSH, MAP] = Buffer.from("$=!*~>%");
 
 /** A bulk string in a reply, both with its RESP framing (`whole`) and without it (`content`). */
 export interface ReplyString {
@@ -23,9 +22,16 @@ export function numberAt(reply: Uint8Array, at = 0): number {
   return value;
 }
 
+/** Most lines are so short that a loop is faster than a call into C++. */
+function afterLine(reply: Uint8Array, at: number): number {
+  let next = at;
+  while (next < reply.length && reply[next++] !== LF);
+  return next;
+}
+
 /** Returns the bulk string that starts at `at`. */
 export function stringAt(reply: Uint8Array, at: number): ReplyString {
-  const from = reply.indexOf(LF, at) + 1;
+  const from = afterLine(reply, at);
   const end = from + numberAt(reply, at);
   return { whole: reply.subarray(at, end + 2), content: reply.subarray(from, end) };
 }
@@ -34,12 +40,13 @@ export function stringAt(reply: Uint8Array, at: number): ReplyString {
 export function endOf(reply: Uint8Array, at: number): number {
   let next = at;
   for (let left = 1; left > 0; left--) {
-    const type = String.fromCharCode(reply[next]!);
+    const type = reply[next]!;
     const length = numberAt(reply, next);
-    next = reply.indexOf(LF, next) + 1;
+    next = afterLine(reply, next);
     if (length < 0) continue;
-    if (type === "$" || type === "=" || type === "!") next += length + 2;
-    else left += length * (VALUES_BY_TYPE[type] ?? 0);
+    if (type === BULK || type === VERBATIM || type === BULK_ERROR) next += length + 2;
+    else if (type === ARRAY || type === SET || type === PUSH) left += length;
+    else if (type === MAP) left += 2 * length;
   }
   return next;
 }

@@ -1,21 +1,16 @@
 // Runs queued operations that span shards through the transaction gateway, and answers their
 // sessions. It also runs scripts, which may turn out to use undeclared keys in other shards.
 import { failpoints } from "../../base/failpoints.ts";
-import { invariant } from "../../base/invariant.ts";
 import { CommandId } from "../../commands/ids.ts";
 import { hasOrigin, operationFlags } from "../../commands/internal/operation.ts";
 import { readsAllKeys } from "../../commands/internal/operation-keys.ts";
-import { isLostItem } from "../../commands/internal/pipeline-reply.ts";
 import { isScripted } from "../../commands/internal/script.ts";
-import { execCommand } from "../../commands/internal/transaction.ts";
 import { readUndeclared } from "../../commands/internal/txn-format.ts";
 import { REPLY_DISCARDED } from "../../replica/apply/session-table.ts";
 import { decodeCall } from "../../replica/cross-shard/sharded-data.ts";
 import type { CrossShardOperation } from "../transactions/cross-shard-operation.ts";
-import { argsOfParts } from "../../resp/args-builder.ts";
 import type { CrossShardOutcome, TxnGateway } from "../transactions/txn-gateway.ts";
 import type { MigrationPauses } from "../transactions/migration-pauses.ts";
-import { itemsOf } from "../../resp/reply-parts.ts";
 import type { UndeclaredKeys } from "../../storage/txn-key-names.ts";
 import {
   answerScripts,
@@ -27,7 +22,7 @@ import {
 import type { QueuedOperation } from "./queued-operation.ts";
 import { type CommandRoute, type SlotMap, slotOwnersOf } from "./slot-map.ts";
 import { isError } from "../transactions/log-port.ts";
-import { injectedBugs } from "../../base/injected-bugs.ts";
+import type { DoneOutcome } from "../../replica/outcome.ts";
 import { reportToBalancer } from "./cross-shard-feedback.ts";
 import { failureFor } from "../../replica/read-failure.ts";
 import type { KeyUseStats } from "../rebalance/colocation/key-use-stats.ts";
@@ -41,9 +36,6 @@ export interface CrossShardServices {
 
 /** The attempts for a pipeline whose slots are migrating. Running it one by one is much slower. */
 const PIPELINE_ATTEMPTS_MAX = 6;
-
-/** The outcome of a pipeline. Unless it is `answered`, none of the operations was executed. */
-export type PipelineOutcome = "answered" | "notDone" | "tooLarge";
 
 /** Runs an operation as a transaction, and repeats it a few times if its slots are migrating. */
 export async function runAsTransaction(
@@ -60,49 +52,6 @@ export async function runAsTransaction(
     outcome = await attempt();
   }
   return outcome;
-}
-
-/** Runs operations as one cross-shard transaction, and answers each of them. */
-export async function runPipeline(
-  services: CrossShardServices,
-  map: SlotMap,
-  operations: readonly QueuedOperation[],
-  budgetCode: number,
-): Promise<PipelineOutcome> {
-  if (!services.gateway.acceptsPipelines) return "notDone";
-  const { protocol } = operations[0]!.target;
-  const args = argsOfParts([new Uint8Array(0), ...operations.map(({ bytes }) => bytes)]);
-  const needsQuorum = operations.some(({ isWrite }) => isWrite);
-  const operation = {
-    command: execCommand,
-    args,
-    database: 0,
-    protocol,
-    needsQuorum,
-    budgetCode,
-    writers: writersOf(operations),
-    isAbandoned: abandonmentOf(operations),
-  };
-  const outcome = await runAsTransaction(services, map, operation);
-  if (outcome.outcome === "again") return "notDone";
-  if (outcome.outcome === "notDone") return outcome.isTooLarge === true ? "tooLarge" : "notDone";
-  if (outcome.outcome !== "done") {
-    if (injectedBugs.uncertainPipelineRetried) return "notDone";
-    for (const { target, sequence, bytes } of operations) {
-      target.failReply(sequence, failureFor(outcome, bytes));
-    }
-    return "answered";
-  }
-  const reply = Buffer.from(outcome.reply);
-  // Below feature level 15, a single error means that the pipeline ran, but the coordinator shard
-  // had no space to store the replies.
-  const items = isError(reply) ? operations.map(() => reply) : itemsOf(reply);
-  invariant(items.length === operations.length, "a pipeline has one reply for each command");
-  for (const [index, { target, sequence, isWrite, bytes }] of operations.entries()) {
-    if (isLostItem(items[index]!)) target.failReply(sequence, failureFor(REPLY_DISCARDED, bytes));
-    else target.rawReply(sequence, items[index]!, !isWrite);
-  }
-  return "answered";
 }
 
 /**
@@ -163,7 +112,7 @@ export async function runCrossShard(
     isGone: (): boolean => target.isGone?.(sequence) === true,
     encoded: operationFlags(bytes, 0) === 0 ? bytes : undefined,
     needsQuorum: isWrite,
-    writers: writersOf(operations.slice(0, 1)),
+    writers: writersOf(first),
   };
   const outcome = await attempt(operation);
   if (outcome.outcome === "again") return operations;
@@ -185,7 +134,7 @@ async function runScriptsAcrossShards(
   attempt: (operation: CrossShardOperation) => Promise<CrossShardOutcome>,
 ): Promise<readonly QueuedOperation[] | null> {
   const encoded = encodeScripts(scripts);
-  const writers = writersOf(scripts.slice(0, 1));
+  const writers = writersOf(scripts[0]!);
   const pipeline = { ...decodeCall(encoded, scripts[0]!.target.protocol), encoded, writers };
   const outcome = await attempt(pipeline);
   if (outcome.outcome === "again") return scripts;
@@ -201,18 +150,29 @@ async function runScriptsAcrossShards(
   }
   const replies = scriptRepliesIn(outcome.reply);
   answerScripts(scripts, replies);
-  if (outcome.usec !== undefined)
-    scripts[0]!.target.onTimed?.(pipeline.command, outcome.usec, pipeline.args, 0);
+  reportTime(scripts, outcome);
   return scripts.slice(replies.length);
 }
 
-function abandonmentOf(operations: readonly QueuedOperation[]): (waitedMs: number) => boolean {
+/** Reports the slowest of the operations that a local coordinator has run together. */
+export function reportTime(
+  operations: readonly QueuedOperation[],
+  { usec, timed }: DoneOutcome,
+): void {
+  if (usec === undefined || timed === undefined) return;
+  const slowest = operations.find(({ bytes }) => Buffer.compare(bytes, timed) === 0);
+  slowest?.target.onTimed?.(slowest.command, usec, decodeCall(timed, 2).args, 0);
+}
+
+/** Returns the function for `CrossShardOperation.isAbandoned`. */
+export function abandonmentOf(
+  operations: readonly QueuedOperation[],
+): (waitedMs: number) => boolean {
   return (waitedMs) =>
     operations.every(({ target, sequence }) => target.isAbandoned?.(sequence, waitedMs) === true);
 }
 
-/** Returns the sessions for `TxnRequest.writers`, if any of them uses `NOLOOP`. */
-function writersOf(operations: readonly QueuedOperation[]): number[] | undefined {
-  if (!operations.some(({ target }) => target.noLoop === true)) return undefined;
-  return operations.map(({ target }) => (target.noLoop === true ? target.sessionId : 0));
+/** Returns the session for `TxnRequest.writers`, if it uses `NOLOOP`. */
+export function writersOf({ target }: QueuedOperation): number[] | undefined {
+  return target.noLoop === true ? [target.sessionId] : undefined;
 }

@@ -3,6 +3,10 @@
 import { afterEach, expect, test } from "vitest";
 import { type Failpoint, failpoints } from "../../base/failpoints.ts";
 import { changeLimits } from "../../base/limits/limits.ts";
+import { latin1 } from "../../base/bytes.ts";
+import { loadScripts } from "../../lua/loaded-engine.ts";
+import { callOf } from "../../replica/cross-shard/rules/testing/rule-tester.ts";
+import { encodeCall } from "../../replica/cross-shard/sharded-data.ts";
 import { bulk } from "../../resp/testing/encoding.ts";
 import { ShardedCluster, MACHINES } from "../testing/sharded-cluster.ts";
 import { internalsOf } from "../../replica/testing/internals.ts";
@@ -145,4 +149,120 @@ test.each([1, 2, 3])("a pipeline does not log a large value of shard %i", async 
   await increment(1);
   expect(reached.has("sessionQueue.pipeline.split")).toBe(false);
   expect(logBytes() - before).toBeLessThan(5_000);
+});
+
+/** Lets the participants finalize, which happens after the replies have been sent. */
+const rest = (cluster: ShardedCluster): Promise<unknown> => cluster.world.advance(1_000);
+
+test("reads of several shards share one round, unless one of their keys was written", async () => {
+  const cluster = await shardedCluster();
+  const all = Array.from({ length: 20 }, (_, number) => keysOf(cluster, number));
+  const expected = all.map((keys) => [`*9\r\n${keys.map(bulk).join("")}`]);
+  const read = (): Promise<string[][]> => send(cluster, ...all.map((keys) => [["mget", ...keys]]));
+  await send(cluster, ...all.map((keys) => keys.map((key) => ["set", key, key])));
+  await rest(cluster);
+  expect(await read()).toEqual(expected);
+  for (const key of keysOf(cluster, 50)) await cluster.run(1, "set", key, "unrelated");
+  expect(await read()).toEqual(expected);
+  expect([reached.get("forward.received"), reached.has("reads.validated")]).toEqual([2, false]);
+  await cluster.run(1, "set", all[7]![1]!, all[7]![1]!);
+  expect(await read()).toEqual(expected);
+  expect([reached.get("forward.received"), reached.has("reads.validated")]).toEqual([4, true]);
+});
+
+test.each([
+  ["set", "new"],
+  ["del", null],
+])("one round does not return a later %s without an earlier one", async (command, value) => {
+  const cluster = await shardedCluster();
+  const [near, far] = [cluster.keyIn(1), cluster.keyIn(2)];
+  for (const key of [near, far]) await cluster.run(1, "set", key, "old");
+  await send(cluster, [["mget", near, far]]);
+  cluster.world.fabric.delayMs = { min: 0, max: 0 };
+  // The local shard replies at once. The other one replies after both writes.
+  const { logs } = cluster.nodeOf(1).transactions;
+  const run = logs.run.bind(logs);
+  const { promise: written, resolve } = Promise.withResolvers<void>();
+  logs.run = async (shard, ...step) => {
+    if (shard === 2) await written;
+    return run(shard, ...step);
+  };
+  const reading = cluster.client(1).run("mget", near, far);
+  await cluster.world.advance(10);
+  for (const key of [near, far]) await cluster.run(3, command, key, ...(value ? [value] : []));
+  resolve();
+  const each = value === null ? "$-1\r\n" : bulk(value);
+  expect(await cluster.world.settle(reading)).toBe(`*2\r\n${each}${each}`);
+});
+
+test("batches reads of whole collections, and runs a long one alone", async () => {
+  const cluster = await shardedCluster();
+  const keys = keysOf(cluster, 0);
+  for (const key of keys) await cluster.run(1, "rpush", key, key);
+  const ranges = keys.map((key) => ["lrange", key, "0", "-1"]);
+  const expected = keys.map((key) => `*1\r\n${bulk(key)}`);
+  expect(await send(cluster, ranges, ranges)).toEqual([expected, expected]);
+  expect(reached.get("forward.received")).toBe(4);
+  changeLimits({ longReadKeys: 500 });
+  await cluster.run(1, "rpush", keys[4]!, ...Array<string>(999).fill("long"));
+  expected[4] = `*1000\r\n${bulk(keys[4]!)}${bulk("long").repeat(999)}`;
+  expect(await send(cluster, ranges)).toEqual([expected]);
+  expect(reached.get("sessionQueue.pipeline.split")).toBe(1);
+});
+
+test("conflicting commands with several keys run in order in one transaction", async () => {
+  const cluster = await shardedCluster();
+  changeLimits({});
+  const [from, to] = [cluster.keyIn(1), cluster.keyIn(2)];
+  const jobs = Array.from({ length: 40 }, (_, at) => `${at}`);
+  await cluster.run(1, "rpush", from, ...jobs);
+  const moves = Array.from({ length: 4 }, () => ["lmove", from, to, "left", "right"]);
+  const replies = await send(cluster, ...Array.from({ length: 10 }, () => moves));
+  expect(replies.flat()).toEqual(jobs.map(bulk));
+  expect(reached.get("txn.committed")).toBe(1);
+});
+
+/** Returns a script command in the form that sessions submit. */
+function script(source: string, ...keys: string[]): string[] {
+  return ["kvorum.script", "", ":", source, `${keys.length}`, ...keys];
+}
+
+const COUNT_BOTH = "redis.call('incr', KEYS[1]) return redis.call('incr', KEYS[2])";
+
+test("scripts and transactions of many connections share one transaction", async () => {
+  await loadScripts();
+  const cluster = await shardedCluster();
+  const keys = [cluster.keyIn(1), cluster.keyIn(2)];
+  const exec = ["exec", "", ...keys.map((key) => latin1(encodeCall(callOf(`incr ${key}`))))];
+  const lines = [
+    script(COUNT_BOTH, ...keys),
+    exec,
+    script("return redis.call('no')", ...keys),
+    exec,
+  ];
+  const replies = await send(cluster, lines, lines, lines);
+  expect(replies.map((own) => own.map((reply) => reply.replace(/^-.*/su, "error")))).toEqual(
+    [1, 4, 7].map((n) => [
+      `:${n}\r\n`,
+      `*2\r\n${`:${n + 1}\r\n`.repeat(2)}`,
+      "error",
+      `*2\r\n${`:${n + 2}\r\n`.repeat(2)}`,
+    ]),
+  );
+  expect(reached.get("txn.committed")).toBe(1);
+});
+
+test("an aborted operation leaves the rest of its batch to run once and in order", async () => {
+  await loadScripts();
+  const cluster = await shardedCluster();
+  changeLimits({ scriptEffectsBytesMax: 4_096 });
+  const [own, other] = [0, 1].map((number) => keysOf(cluster, number).slice(0, 2));
+  const huge = script("redis.call('set', KEYS[1], string.rep('x', 9000))", ...own!);
+  const counts = (keys: string[]): Lines => [1, 2, 3, 4].map(() => script(COUNT_BOTH, ...keys));
+  const replies = await send(cluster, [...counts(own!), huge, ...counts(own!)], counts(other!));
+  const numbers = (...all: number[]): string[] => all.map((number) => `:${number}\r\n`);
+  expect(replies).toEqual([
+    [...numbers(1, 2, 3, 4), expect.stringMatching(/^-ERR .*no effect/u), ...numbers(5, 6, 7, 8)],
+    numbers(1, 2, 3, 4),
+  ]);
 });

@@ -2,13 +2,10 @@
 // trips between nodes, which a batch shares. See docs/internals/routing.md and decision 0047.
 import { failpoints } from "../../base/failpoints.ts";
 import { limits } from "../../base/limits/limits.ts";
-import { budgetCodeOf } from "../../commands/internal/txn-format.ts";
 import type { ReplyTarget } from "../../replica/reply-target.ts";
-import type { LogPort } from "../transactions/log-port.ts";
 import type { CrossShardPipeline } from "./session-queue.ts";
-import type { QueuedOperation } from "./queued-operation.ts";
-import { readPipelines } from "./pipeline-reads.ts";
-import type { PipelineOutcome } from "./cross-shard-operations.ts";
+import type { PipelineKind, QueuedOperation } from "./queued-operation.ts";
+import type { PipelineOutcome } from "./pipeline-runs.ts";
 
 /** The commands in one batch. This bounds event loop time and slot lock time. */
 const PIPELINE_BATCH_COMMANDS_MAX = 1024;
@@ -16,31 +13,32 @@ const PIPELINE_BATCH_COMMANDS_MAX = 1024;
 const PIPELINE_BATCH_BYTES_MAX = 256 * 1024;
 /** A pipeline that has waited this long for those of other connections is sent concurrently. */
 const PIPELINE_BATCH_WAIT_MS_MAX = 250;
-/** The bytes of values that a pipeline may fetch for each byte of its commands. */
-const BUDGET_PER_BYTE = 4;
+/** If more than this many operations remain for each one that has run, they are not resent. */
+const REMAINDER_FACTOR_MAX = 16;
 
-/** Operations that were not executed and must be retried one by one. */
-type Unexecuted = readonly QueuedOperation[];
+type Operations = readonly QueuedOperation[];
+/** For each pipeline, the operations that were not executed and must be retried one by one. */
+type Unexecuted = (Operations | Promise<Operations>)[];
 
 /** What pipeline batching needs from its node. */
 export interface PipelineHost {
   /** Returns the monotonic time in milliseconds. */
   now(): number;
-  logs(): LogPort;
+  ownerOf(slot: number): number;
+  /** Returns how many reads of each pipeline it has answered, or null if a shard is unavailable. */
+  read(pipelines: readonly CrossShardPipeline[]): Promise<number[] | null>;
   /** Runs operations as one cross-shard transaction. */
-  runTransaction(
-    operations: readonly QueuedOperation[],
-    budgetCode: number,
-  ): Promise<PipelineOutcome>;
+  runTogether(operations: Operations, kind: PipelineKind): Promise<PipelineOutcome>;
 }
 
 /** Pipelines that run together. `ends` has the function that resolves the promise of each. */
 interface PipelineBatch {
   readonly pipelines: CrossShardPipeline[];
-  readonly ends: ((unexecuted: Unexecuted | Promise<Unexecuted>) => void)[];
+  readonly ends: ((unexecuted: Promise<Operations>) => void)[];
   readonly sinceMs: number;
   count: number;
-  bytes: number;
+  weight: number;
+  slots: number;
 }
 
 export class PipelineBatcher {
@@ -49,7 +47,7 @@ export class PipelineBatcher {
   readonly #collecting = new Map<string, PipelineBatch>();
   /** The latest batch of writes while it is in flight, keyed like `#collecting`. */
   readonly #writesInFlight = new Map<string, PipelineBatch>();
-  /** The time at which a pipeline of each connection last exceeded its budget. */
+  /** The time at which an operation of each connection last had to run alone. */
   readonly #exceededMs = new WeakMap<ReplyTarget, number>();
 
   constructor(host: PipelineHost) {
@@ -57,18 +55,27 @@ export class PipelineBatcher {
   }
 
   /** Runs a pipeline and answers the operations that were executed. Resolves to the others. */
-  run(pipeline: CrossShardPipeline): Promise<Unexecuted> {
-    const { kind, operations, shards, bytes } = pipeline;
-    if (kind === "any") return this.#runSeparately(operations);
-    if (kind === "writes" && this.#usesLargeValues(operations)) return Promise.resolve(operations);
+  run(pipeline: CrossShardPipeline): Promise<Operations> {
+    const { kind, operations, shards, weight } = pipeline;
+    if (kind === "writes" && this.#isBackingOff(operations)) return Promise.resolve(operations);
     // Batch only pipelines with the same shards, so that no client waits for a shard it does not
     // use.
-    const used = [...new Set(shards)].sort((left, right) => left - right);
-    const name = `${kind} ${operations[0]!.target.protocol} ${used.join(" ")}`;
-    const batch = this.#batchFor(name, pipeline);
+    const used = new Set(shards);
+    let slots = 0;
+    for (const { slots: own } of operations) {
+      slots += typeof own === "object" ? own.length : 1;
+      if (typeof own === "object") for (const slot of own) used.add(this.#host.ownerOf(slot));
+    }
+    used.delete(0);
+    // A request names only one session that gets no invalidations for its writes.
+    const { protocol, noLoop, sessionId } = operations[0]!.target;
+    const sorted = [...used].sort((left, right) => left - right);
+    const name = `${kind} ${protocol} ${noLoop === true ? sessionId : 0} ${sorted.join(" ")}`;
+    const batch = this.#batchFor(name, pipeline, slots);
     batch.pipelines.push(pipeline);
     batch.count += operations.length;
-    batch.bytes += bytes;
+    batch.weight += weight;
+    batch.slots += slots;
     return new Promise((resolve) => batch.ends.push(resolve));
   }
 
@@ -82,17 +89,29 @@ export class PipelineBatcher {
     }
   }
 
-  #batchFor(name: string, { operations, bytes }: CrossShardPipeline): PipelineBatch {
+  #batchFor(
+    name: string,
+    { operations, weight }: CrossShardPipeline,
+    slots: number,
+  ): PipelineBatch {
     const known = this.#collecting.get(name);
     if (known !== undefined) {
       const fits =
         known.count + operations.length <= PIPELINE_BATCH_COMMANDS_MAX &&
-        known.bytes + bytes <= PIPELINE_BATCH_BYTES_MAX;
+        known.weight + weight <= PIPELINE_BATCH_BYTES_MAX &&
+        known.slots + slots <= limits.txnLockedSlotsMax;
       if (fits) return known;
       this.#send(name);
     }
     const sinceMs = this.#host.now();
-    const batch: PipelineBatch = { pipelines: [], ends: [], sinceMs, count: 0, bytes: 0 };
+    const batch: PipelineBatch = {
+      pipelines: [],
+      ends: [],
+      sinceMs,
+      count: 0,
+      weight: 0,
+      slots: 0,
+    };
     this.#collecting.set(name, batch);
     // Send after the current input has been processed. If a batch of writes with the same key is in
     // flight, wait for it, because the locks of the two would conflict.
@@ -110,52 +129,57 @@ export class PipelineBatcher {
     for (const [index, end] of ends.entries()) end(ended.then((unexecuted) => unexecuted[index]!));
   }
 
-  async #read({ pipelines }: PipelineBatch): Promise<(Unexecuted | Promise<Unexecuted>)[]> {
-    const answered = await readPipelines(this.#host.logs(), pipelines);
+  async #read({ pipelines }: PipelineBatch): Promise<Unexecuted> {
+    const answered = await this.#host.read(pipelines);
     return pipelines.map(({ operations }, index) => {
-      if (answered === null) return operations;
-      if (answered[index] === operations.length) return [];
+      const rest = operations.slice(answered?.[index] ?? 0);
+      if (answered === null || rest.length === 0) return rest;
       failpoints.reached?.("sessionQueue.pipeline.changed");
-      return this.#runSeparately(operations.slice(answered[index]));
+      const mayBeLong = rest.some(({ command }) => command.long !== undefined);
+      return mayBeLong || rest.length === 1 ? rest : this.#runSeparately(rest, "reads");
     });
   }
 
-  async #write(name: string, batch: PipelineBatch): Promise<(Unexecuted | Promise<Unexecuted>)[]> {
-    const { pipelines } = batch;
+  async #write(name: string, batch: PipelineBatch): Promise<Unexecuted> {
     this.#writesInFlight.set(name, batch);
-    const outcome = await this.#runTransaction(
-      pipelines.flatMap(({ operations }) => operations),
-      pipelines.length,
-    );
+    const pipelines = batch.pipelines.map(({ operations }) => operations);
+    const unexecuted = await this.#runTogether(pipelines, "writes");
     if (this.#writesInFlight.get(name) === batch) {
       this.#writesInFlight.delete(name);
       this.#send(name);
     }
-    return pipelines.map(({ operations }) => {
-      if (outcome === "tooLarge" && pipelines.length > 1) return this.#runSeparately(operations);
-      return outcome === "answered" ? [] : operations;
+    return unexecuted;
+  }
+
+  async #runSeparately(operations: Operations, kind: PipelineKind): Promise<Operations> {
+    if (this.#isBackingOff(operations)) return operations;
+    return (await this.#runTogether([operations], kind))[0]!;
+  }
+
+  /**
+   * A transaction may run only its first operations. The others follow at once, so that they keep
+   * their place. If one of them must run alone, the pipelines continue separately.
+   */
+  async #runTogether(pipelines: readonly Operations[], kind: PipelineKind): Promise<Unexecuted> {
+    let [rest, answered] = [pipelines.flat(), 0];
+    let outcome: PipelineOutcome;
+    do {
+      outcome = await this.#host.runTogether(rest, kind);
+      if (typeof outcome !== "number") break;
+      answered += outcome;
+      rest = rest.slice(outcome);
+    } while (rest.length > 0 && rest.length <= REMAINDER_FACTOR_MAX * outcome);
+    return pipelines.map((operations) => {
+      const own = operations.slice(Math.max(0, answered));
+      answered -= operations.length;
+      if (own.length === 0 || outcome === "notDone") return own;
+      if (pipelines.length > 1) return this.#runSeparately(own, kind);
+      this.#exceededMs.set(own[0]!.target, this.#host.now());
+      return own;
     });
   }
 
-  async #runSeparately(operations: readonly QueuedOperation[]): Promise<Unexecuted> {
-    if (this.#usesLargeValues(operations)) return operations;
-    return (await this.#runTransaction(operations, 1)) === "answered" ? [] : operations;
-  }
-
-  /** Fetching values pays off only for small ones, so a pipeline has a budget for them. */
-  async #runTransaction(
-    operations: readonly QueuedOperation[],
-    pipelineCount: number,
-  ): Promise<PipelineOutcome> {
-    const commandBytes = operations.reduce((sum, { bytes }) => sum + bytes.length, 0);
-    const budget = pipelineCount * limits.pipelineValueBytesMax + commandBytes * BUDGET_PER_BYTE;
-    const outcome = await this.#host.runTransaction(operations, budgetCodeOf(budget));
-    if (outcome === "tooLarge" && pipelineCount === 1)
-      this.#exceededMs.set(operations[0]!.target, this.#host.now());
-    return outcome;
-  }
-
-  #usesLargeValues(operations: readonly QueuedOperation[]): boolean {
+  #isBackingOff(operations: Operations): boolean {
     const exceededMs = this.#exceededMs.get(operations[0]!.target) ?? -Infinity;
     return this.#host.now() - exceededMs < limits.pipelineBackoffMs;
   }

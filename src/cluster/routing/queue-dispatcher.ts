@@ -7,7 +7,8 @@ import { PipelineBatcher } from "./pipeline-batcher.ts";
 import type { RemoteShards } from "./remote-shards.ts";
 import type { SessionQueuesHost } from "./session-queues.ts";
 import type { SharedLogFrame } from "./shared-log-frame.ts";
-import { runPipeline, runCrossShard } from "./cross-shard-operations.ts";
+import { runCrossShard } from "./cross-shard-operations.ts";
+import { readPipelines, runTogether } from "./pipeline-runs.ts";
 import type { CommandRoute, RouteResolver, SlotMap } from "./slot-map.ts";
 import type { LocalShards } from "../local-shards.ts";
 import type { NodeEnvironment } from "../node-environment.ts";
@@ -44,9 +45,14 @@ export class QueueDispatcher implements SessionQueuesHost {
     this.frame = frame;
     this.pipelines = new PipelineBatcher({
       now: () => deps.environment.clock.monotonicMs(),
-      logs: () => transactions.logs,
-      runTransaction: (operations, budgetCode) =>
-        runPipeline(transactions, map, operations, budgetCode),
+      ownerOf: (slot) => map.ownerOf(slot),
+      read: (pipelines) => readPipelines(transactions, map, pipelines),
+      runTogether: async (operations, kind) => {
+        const outcome = await runTogether(transactions, map, operations, kind);
+        // The replies must not wait for the remaining operations of their batch.
+        if (typeof outcome === "number" && outcome < operations.length) this.onAnswered();
+        return outcome;
+      },
     });
   }
 

@@ -1,9 +1,12 @@
 // An operation in a session queue. What routing needs to know about it is computed once, when it
 // enters the queue, because the queue routes its operations again each time that it tries to send.
-import { isBlind } from "../../commands/blind-writes.ts";
+import { NO_SLOT } from "../../base/slot.ts";
 import type { DataCommand } from "../../commands/command.ts";
-import { operationFlags } from "../../commands/internal/operation.ts";
+import { CommandId } from "../../commands/ids.ts";
+import { operationCommandId, operationFlags } from "../../commands/internal/operation.ts";
 import { readsAllKeys } from "../../commands/internal/operation-keys.ts";
+import { unscripted } from "../../commands/internal/script.ts";
+import { FIRST_STEP } from "../../commands/internal/steps.ts";
 import { dataCommands } from "../../commands/table.ts";
 import type { ReplyTarget } from "../../replica/reply-target.ts";
 import type { Args } from "../../resp/args.ts";
@@ -38,24 +41,22 @@ export interface QueuedOperation {
   sentAs?: "script" | "pipeline";
 }
 
-/**
- * The kind of all operations in a pipeline. Except in `any`, each has its keys in one shard.
- * - `reads`: only reads.
- * - `blind`: only writes that read no value.
- * - `writes`: blind writes and writes with short replies.
- * - `any`: anything else.
- */
-export type PipelineKind = "reads" | "blind" | "writes" | "any";
+/** Whether a pipeline has only reads, which need no locks, or runs as a transaction. */
+export type PipelineKind = "reads" | "writes";
 
 /** The commands that behave the same inside a transaction as outside. */
 const pipelinedCommands: ReadonlySet<number> = new Set(
   dataCommands
-    .filter(
-      ({ flags, long, id }) =>
-        !flags.includes("blocking") && long === undefined && !readsAllKeys(id),
-    )
+    .filter(({ flags, id }) => !flags.includes("blocking") && !readsAllKeys(id))
     .map(({ id }) => id),
 );
+
+/** The steps of a transaction that can join a pipeline. */
+const pipelinedSteps: ReadonlySet<number> = new Set([
+  ...dataCommands.map(({ id }) => id),
+  CommandId.script,
+  CommandId.expect,
+]);
 
 /**
  * Returns the kind of pipeline that an operation can join. Returns null if its command is
@@ -66,9 +67,16 @@ export function pipelineKindOf(
   isWrite: boolean,
   args: Args,
   bytes: Uint8Array,
+  slots: KeySlots,
 ): PipelineKind | null {
-  if (!pipelinedCommands.has(command.id) || operationFlags(bytes, 0) !== 0) return null;
-  if (!isWrite) return "reads";
-  if (command.isShort === true) return "writes";
-  return isBlind(command, args) ? "blind" : "any";
+  if (slots === "undeclared" || operationFlags(bytes, 0) !== 0) return null;
+  if (isWrite && command.long !== undefined) return null;
+  if (pipelinedCommands.has(command.id)) return isWrite ? "writes" : "reads";
+  if (slots === NO_SLOT) return null;
+  if (command.id === CommandId.script) return "writes";
+  // Alone, a transaction that only reads needs no locks.
+  if (unscripted(command.id) !== CommandId.exec || !isWrite) return null;
+  for (let index = FIRST_STEP; index < args.count; index++)
+    if (!pipelinedSteps.has(operationCommandId(args.view, args.offset(index)))) return null;
+  return "writes";
 }

@@ -5,6 +5,7 @@ import type { Clock } from "../../platform/clock.ts";
 import { isTooOldToResend, waitTimeoutMs, type WaitReason } from "../../replica/outcome.ts";
 import type { ReplyTarget } from "../../replica/reply-target.ts";
 import type { ShardEndpoint } from "./shard-endpoint.ts";
+import { CommandId } from "../../commands/ids.ts";
 import { hasOrigin } from "../../commands/internal/operation.ts";
 import { isScripted } from "../../commands/internal/script.ts";
 import type { CommandRoute } from "./slot-map.ts";
@@ -22,16 +23,20 @@ const PIPELINE_COMMANDS_MAX = 100;
  * The maximum size of a pipeline, so that large values are not copied between shards needlessly.
  */
 const PIPELINE_BYTES_MAX = 256 * 1024;
+/** Scripts count less, because most of each is a source that their request contains only once. */
+const SCRIPT_WEIGHT = 1 / 8;
 /** The number of shard switches from which one transaction is faster than separate commands. */
 const SHARD_SWITCHES_MIN = 4;
 
-/** Consecutive operations of one session that span shards and take effect atomically. */
+/** Consecutive operations of one session that span shards and run together. */
 export interface CrossShardPipeline {
   readonly kind: PipelineKind;
   readonly operations: readonly QueuedOperation[];
   /** The shard of each operation, or 0 if it has keys in several. */
   readonly shards: readonly number[];
   readonly bytes: number;
+  /** Its size for the limits of pipelines and batches. */
+  readonly weight: number;
 }
 
 /** Finds the shards of queued operations. */
@@ -88,8 +93,6 @@ export class SessionQueue {
   wait: WaitReason = "turn";
   /** The queued operations, ordered by sequence number. */
   readonly waiting: QueuedOperation[] = [];
-  /** True after a pipeline has failed. Operations then run one by one until the queue is empty. */
-  runsSingly = false;
   /** True if the last operations ran as a pipeline, so the next command probably starts another. */
   sendsPipelines = false;
   /** The last time at which an operation was sent, or at which the queue became nonempty. */
@@ -307,8 +310,7 @@ export function nextDestination(
   if (only !== null)
     return queue.maySendTo(only, target) ? { kind: "shard", shard: only } : WAIT_FOR_PREDECESSORS;
   const isNothingInFlight = target.acknowledged > Math.max(queue.lastInFlight, queue.returnedUpTo);
-  const pipeline =
-    isNothingInFlight && !queue.runsSingly ? pipelineAt(queue.waiting, routing.route) : null;
+  const pipeline = isNothingInFlight ? pipelineAt(queue.waiting, routing.route) : null;
   if (pipeline !== null) return { kind: "pipeline", pipeline };
   const isScript = isScripted(command.id);
   const shard = route === "several" || isScript ? null : route;
@@ -326,32 +328,39 @@ function pipelineAt(
   waiting: readonly QueuedOperation[],
   route: (operation: QueuedOperation) => CommandRoute,
 ): CrossShardPipeline | null {
-  if (waiting.length < SHARD_SWITCHES_MIN) return null;
-  let [switches, bytes] = [0, 0];
+  const { protocol, noLoop } = waiting[0]!.target;
+  let [switches, bytes, weight, mayBeLong] = [0, 0, 0, false];
   let before: CommandRoute | null = null;
   let kind: PipelineKind | null = null;
   const shards: number[] = [];
   for (const operation of waiting) {
-    if (
-      shards.length === PIPELINE_COMMANDS_MAX ||
-      bytes + operation.bytes.length > PIPELINE_BYTES_MAX
-    )
-      break;
-    const own = operation.pipelineKind;
+    const isScript = operation.command.id === CommandId.script;
+    const added = operation.bytes.length * (isScript ? SCRIPT_WEIGHT : 1);
+    if (shards.length === PIPELINE_COMMANDS_MAX || weight + added > PIPELINE_BYTES_MAX) break;
+    const { pipelineKind: own, target, sentAs } = operation;
+    if (target.protocol !== protocol || target.noLoop !== noLoop || sentAs !== undefined) break;
     const next = own === null ? "unknown" : route(operation);
     if (own === null || next === "unknown") break;
-    if (next !== before || next === "several") switches++;
+    // A transaction cannot yield during a read that turns out to be long.
+    mayBeLong ||= operation.command.long !== undefined;
+    if (mayBeLong && (kind === "writes" || own === "writes")) break;
+    if (next === "several") switches += switchesOfCrossShard(operation);
+    else if (next !== before) switches++;
     before = next;
-    kind = next === "several" ? "any" : combinedKind(kind ?? own, own);
+    if (kind !== "writes") kind = own;
     shards.push(next === "several" ? 0 : next.id);
     bytes += operation.bytes.length;
+    weight += added;
   }
   if (kind === null || switches < SHARD_SWITCHES_MIN) return null;
-  return { kind, operations: waiting.slice(0, shards.length), shards, bytes };
+  return { kind, operations: waiting.slice(0, shards.length), shards, bytes, weight };
 }
 
-function combinedKind(first: PipelineKind, second: PipelineKind): PipelineKind {
-  if (first === second) return first;
-  const areWrites = [first, second].every((kind) => kind === "blind" || kind === "writes");
-  return areWrites ? "writes" : "any";
+/**
+ * A read that is divided by key loses nothing in a pipeline of its own, and can then share its
+ * requests with those of other connections.
+ */
+function switchesOfCrossShard({ pipelineKind, command: { crossShard } }: QueuedOperation): number {
+  const isByKey = crossShard === "listsValues" || crossShard === "sumsCounts";
+  return pipelineKind === "reads" && isByKey ? SHARD_SWITCHES_MIN : 1;
 }

@@ -95,7 +95,7 @@ test.each(["a migration", "a cross-shard read"])(
     const [left, right] = [1, 2].map((id) => ({ id, epoch: 1, waitReason: null }) as ShardEndpoint);
     const host = {
       route: () => "several",
-      runCrossShard: () => Promise.resolve([]),
+      runPipeline: () => Promise.resolve([]),
       only: () => null,
       onAnswered: () => queues.dispatchQueued(),
       frame: { tryJoin: () => false },

@@ -169,12 +169,13 @@ export class SessionQueues {
     sequence: number,
   ): void {
     const bytes = encodedOperation(command.id, database, args);
+    const slots = keySlotsOf(command, args);
     const sessionQueue = this.#add({
       isWrite,
       bytes,
       command,
-      slots: keySlotsOf(command, args),
-      pipelineKind: pipelineKindOf(command, isWrite, args, bytes),
+      slots,
+      pipelineKind: pipelineKindOf(command, isWrite, args, bytes, slots),
       target,
       sequence,
       sinceMs: this.#clock.monotonicMs(),
@@ -202,12 +203,16 @@ export class SessionQueues {
       const args = this.#returnedArgs;
       decodeOperation(bytes, view, 0, args);
       const command = appliedCommands.byId(operationCommandId(view, 0))!;
+      const slots = keySlotsOf(command, args);
       const operation = {
         isWrite,
         bytes,
         command,
-        slots: keySlotsOf(command, args),
-        pipelineKind: pipelineKindOf(command, isWrite, args, bytes),
+        slots,
+        pipelineKind:
+          target instanceof ScriptRequest
+            ? null
+            : pipelineKindOf(command, isWrite, args, bytes, slots),
         target,
         sequence,
         sinceMs,
@@ -264,7 +269,6 @@ export class SessionQueues {
       }
       this.#dispatchFirst(sessionQueue, destination);
     }
-    sessionQueue.runsSingly = false;
     this.#waiting.delete(sessionQueue);
     this.hasQueued = this.#waiting.size > 0;
   }
@@ -312,7 +316,7 @@ export class SessionQueues {
     if (unexecuted.length === pipeline.operations.length)
       this.#noteReturn(sessionQueue, mapVersion);
     if (unexecuted.length > 0) failpoints.reached?.("sessionQueue.pipeline.split");
-    for (const operation of unexecuted) this.#requeue(operation).runsSingly = true;
+    for (const operation of unexecuted) this.#requeue({ ...operation, pipelineKind: null });
     this.#host.onAnswered();
   }
 
@@ -341,7 +345,7 @@ export class SessionQueues {
   }
 
   /** Requeues an operation that was not executed, ahead of its session's later operations. */
-  #requeue(operation: QueuedOperation): SessionQueue {
+  #requeue(operation: QueuedOperation): void {
     this.#soleShard = null;
     const sessionQueue = this.#add(operation);
     if (sessionQueue.waiting.length === 1) {
@@ -354,7 +358,6 @@ export class SessionQueues {
     }
     sessionQueue.returnedUpTo = sessionQueue.highestSent;
     sessionQueue.lastInFlight = Math.min(sessionQueue.lastInFlight, operation.sequence - 1);
-    return sessionQueue;
   }
 
   /**

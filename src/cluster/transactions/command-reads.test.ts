@@ -9,7 +9,7 @@ import { encodeCall } from "../../replica/cross-shard/sharded-data.ts";
 import { ShardTester } from "../../replica/testing/shard-tester.ts";
 import { argsOf } from "../../resp/args-builder.ts";
 import { RespWriter } from "../../resp/writer.ts";
-import { CommandRead } from "./command-reads.ts";
+import { CommandReads } from "./command-reads.ts";
 import type { LogPort } from "./log-port.ts";
 
 const MEMBERS = Array.from({ length: 100 }, (_, n) => `${n}`);
@@ -32,9 +32,11 @@ async function exec(workMax: number, ...lines: string[]): Promise<string | null>
     read: () => Promise.resolve(null),
   };
   const args = argsOf(["", "", ...lines.map((line) => encodeCall(callOf(line)))]);
-  const read = new CommandRead(empty, map, { timeMs, workMax, semantics: LATEST_SEMANTICS });
-  const reply = await read.run(port, { command: execCommand, args, database: 0, protocol: 2 });
-  return reply && Buffer.from(reply).toString();
+  const clock = { wallMs: () => timeMs };
+  const reads = new CommandReads(port, { empty, clock, workMax, semantics: LATEST_SEMANTICS });
+  const read = reads.divide({ command: execCommand, args, database: 0, protocol: 2 }, map);
+  const reply = read && (await reads.run([[read]], true))[0][0];
+  return reply ? Buffer.from(reply).toString() : null;
 }
 
 test("the commands of a transaction share the work limit", async () => {

@@ -1,145 +1,124 @@
-// Runs a read with keys in several shards by sending its commands to the shards, without locks and
-// without fetching values. The results count only if all shards confirm that the keys are
-// unchanged.
-import { invariant } from "../../base/invariant.ts";
-import { NO_SLOT } from "../../base/slot.ts";
+// Runs reads of several shards by sending their commands to the shards, without locks and without
+// fetching values. See "Reads" in docs/internals/routing.md.
+import { failpoints } from "../../base/failpoints.ts";
+import { injectedBugs } from "../../base/injected-bugs.ts";
 import type { PinnedValues } from "../../commands/command.ts";
-import { CommandId } from "../../commands/ids.ts";
-import { firstSlotOf } from "../../commands/internal/operation-keys.ts";
 import {
+  checkStepsArguments,
   readStepsArguments,
   readStepsCommand,
   StepReplies,
 } from "../../commands/internal/read-steps.ts";
-import { FIRST_STEP } from "../../commands/internal/steps.ts";
+import type { Clock } from "../../platform/clock.ts";
 import type { EmptyShard } from "../../replica/cross-shard/empty-shard.ts";
-import { runCommand } from "../../replica/cross-shard/rules/run-command.ts";
-import {
-  type ClientCall,
-  decodeCall,
-  encodeCall,
-  type ShardedData,
-} from "../../replica/cross-shard/sharded-data.ts";
-import { RUN_STOPPED } from "../../replica/cross-shard/txn-run.ts";
+import type { ClientCall } from "../../replica/cross-shard/sharded-data.ts";
 import type { SlotOwners } from "./cross-shard-operation.ts";
+import { DividedRead, type PlannedRead, type ReadStep } from "./divided-read.ts";
 import { bytesOf, type LogPort } from "./log-port.ts";
 
-/** The reads for one shard in one RESP version, and the number of replies that were used. */
-interface ShardReads {
-  readonly shard: number;
-  readonly protocol: number;
-  readonly steps: Uint8Array[];
-  replies: StepReplies | null;
-  used: number;
+/** What these reads need from the node. */
+export interface CommandReadsHost extends Omit<PinnedValues, "timeMs"> {
+  readonly empty: EmptyShard;
+  readonly clock: Pick<Clock, "wallMs">;
 }
 
-/** The read runs twice: first on no data, to find its calls, and then with their replies. */
-export class CommandRead implements ShardedData {
-  readonly pinned: PinnedValues;
-  readonly hashSeed: readonly [number, number];
-  work = 0;
-  readonly #empty: EmptyShard;
-  readonly #map: SlotOwners;
-  readonly #reads = new Map<string, ShardReads>();
-  #hasReplies = false;
-  #isPossible = true;
+/** Reads of one connection, which must all see the data of one instant. */
+type Pipeline = readonly PlannedRead[];
 
-  constructor(empty: EmptyShard, map: SlotOwners, pinned: PinnedValues) {
-    this.#empty = empty;
-    this.#map = map;
-    this.hashSeed = empty.hashSeed;
-    this.pinned = pinned;
+export class CommandReads {
+  readonly #port: LogPort;
+  readonly #host: CommandReadsHost;
+  /** For each shard, the read point of the latest reply. Any later read starts after it. */
+  readonly #points = new Map<number, Uint8Array>();
+
+  constructor(port: LogPort, host: CommandReadsHost) {
+    this.#port = port;
+    this.#host = host;
   }
 
-  /** Returns the reply, or null if the read needs another method. */
-  async run(port: LogPort, read: ClientCall): Promise<Uint8Array | null> {
-    if (this.#replyOf(read) === null) return null;
-    const all = [...this.#reads.values()];
-    await Promise.all(
-      all.map(async (reads) => {
-        const args = readStepsArguments(reads.steps, reads.protocol, all.length);
-        const bytes = bytesOf(await port.run(reads.shard, readStepsCommand, args));
-        reads.replies = bytes && new StepReplies(bytes, reads.steps.length);
-      }),
-    );
-    this.#hasReplies = true;
-    const reply = all.every(({ replies }) => replies !== null) ? this.#replyOf(read) : null;
-    if (reply === null) return null;
-    const checks = all.map(({ shard, steps, replies }) =>
-      port.run(shard, readStepsCommand, replies!.checkArguments(steps)),
-    );
-    const isValid = (await Promise.all(checks)).every(
-      (check) => bytesOf(check)?.includes(0) === false,
-    );
-    return isValid ? reply : null;
+  /** Plans a read with keys in several shards. Returns null if it needs another method. */
+  divide(read: ClientCall, map: SlotOwners): PlannedRead | null {
+    const { empty, clock, workMax, semantics } = this.#host;
+    const pinned = { timeMs: clock.wallMs(), workMax, semantics };
+    const divided = new DividedRead(empty, map, pinned, read);
+    return divided.isPossible ? divided : null;
   }
 
-  #replyOf(read: ClientCall): Uint8Array | null {
-    const { command, args, protocol } = read;
-    const replies: Uint8Array[] = [];
-    if (command.id !== CommandId.exec) replies.push(runCommand(this, read));
-    else if (args.length(1) > 0) return null;
-    else {
-      replies.push(Buffer.from(`*${args.count - FIRST_STEP}\r\n`));
-      for (let index = FIRST_STEP; index < args.count; index++)
-        replies.push(runCommand(this, decodeCall(args.bytesAt(index), protocol)));
+  /**
+   * Returns the replies of each pipeline, up to its first read whose keys have changed or were
+   * unavailable. Returns null if a shard did not respond.
+   *
+   * @param sharesWork Whether all steps together have the work limit of one command.
+   */
+  async run(pipelines: readonly Pipeline[], sharesWork = false): Promise<Uint8Array[][] | null> {
+    if (this.#port.notifications?.hasMissEvents === true) return pipelines.map(() => []);
+    const requests = requestsOf(pipelines);
+    const shares = sharesWork ? requests.size : 0;
+    const points = new Map<number, Uint8Array | null>(
+      await Promise.all(
+        Array.from(requests, async ([id, steps]) => [id, await this.#read(steps, shares)] as const),
+      ),
+    );
+    if ([...points.values()].includes(null)) return null;
+    // The other pipelines have seen the data of the instant at which the requests were sent.
+    const doubtful = pipelines.filter((reads) => !reads.every(isValid));
+    if (doubtful.length > 0) failpoints.reached?.("reads.validated");
+    const checks = Array.from(requestsOf(doubtful), ([id, steps]) =>
+      this.#check(steps, points.get(id)!),
+    );
+    return (await Promise.all(checks)).includes(false) ? null : pipelines.map(repliesOf);
+  }
+
+  /** Runs the steps of one request, and returns their read point. */
+  async #read(steps: readonly ReadStep[], shares: number): Promise<Uint8Array | null> {
+    const { shard, protocol } = steps[0]!;
+    const operations = steps.map(({ bytes }) => bytes);
+    const args = readStepsArguments(operations, protocol, shares, this.#points.get(shard));
+    const bytes = bytesOf(await this.#port.run(shard, readStepsCommand, args));
+    if (bytes === null) return null;
+    const replies = new StepReplies(bytes, steps.length);
+    for (let at = 0; at < steps.length; at++) {
+      steps[at]!.reply = replies.at(at);
+      steps[at]!.isValid = replies.wasUnchanged(at);
     }
-    return this.#isPossible ? Buffer.concat(replies) : null;
+    this.#points.set(shard, replies.point);
+    return replies.point;
   }
 
-  shardOf(slot: number): number {
-    return this.#map.shardOf(slot);
+  /** Finds out which keys are unchanged since they were read. Returns false without a response. */
+  async #check(steps: readonly ReadStep[], point: Uint8Array): Promise<boolean> {
+    const args = checkStepsArguments(
+      steps.map(({ bytes }) => bytes),
+      point,
+    );
+    const validity = bytesOf(await this.#port.run(steps[0]!.shard, readStepsCommand, args));
+    for (let at = 0; at < steps.length; at++) steps[at]!.isValid = validity?.[at] === 1;
+    return validity !== null;
   }
+}
 
-  call(call: ClientCall): Uint8Array {
-    const [operation, slot] = [encodeCall(call), firstSlotOf(call.command, call.args)];
-    const known = slot === NO_SLOT ? null : this.#fetched(this.shardOf(slot), call, operation);
-    if (!this.#isPossible) return RUN_STOPPED;
-    return known ?? this.#empty.evaluate({ operation, seed: 0 }, this.pinned).reply;
-  }
-
-  #fetched(
-    shard: number,
-    { command, protocol }: ClientCall,
-    operation: Uint8Array,
-  ): Uint8Array | null {
-    const name = `${shard} ${protocol}`;
-    const reads = this.#reads.get(name) ?? { shard, protocol, steps: [], replies: null, used: 0 };
-    this.#reads.set(name, reads);
-    if (!this.#hasReplies) {
-      this.#isPossible &&= !command.name.startsWith("kvorum.");
-      reads.steps.push(operation);
-      return null;
+/** Groups the steps by their shard and RESP version. */
+function requestsOf(pipelines: readonly Pipeline[]): Map<number, ReadStep[]> {
+  const requests = new Map<number, ReadStep[]>();
+  for (const reads of pipelines) {
+    for (const { steps } of reads) {
+      for (const step of steps)
+        requests.getOrInsertComputed(4 * step.shard + step.protocol, () => []).push(step);
     }
-    const step = reads.steps[reads.used];
-    const isSame = step !== undefined && Buffer.compare(step, operation) === 0;
-    const reply = isSame ? reads.replies!.at(reads.used++) : null;
-    this.#isPossible &&= reply !== null;
-    return reply;
   }
+  return requests;
+}
 
-  allShards(): never {
-    invariant(false, "a read of all keys has its own method");
+function isValid({ steps }: PlannedRead): boolean {
+  return steps.every((step) => step.isValid) || injectedBugs.pipelineReadsNotValidated;
+}
+
+function repliesOf(reads: Pipeline): Uint8Array[] {
+  const replies: Uint8Array[] = [];
+  for (const read of reads) {
+    const reply = isValid(read) ? read.reply() : null;
+    if (reply === null) break;
+    replies.push(reply);
   }
-
-  callShard(): never {
-    this.allShards();
-  }
-
-  random32(): never {
-    this.allShards();
-  }
-
-  savepoint(): number {
-    return 0;
-  }
-
-  rollBackTo(): void {}
-
-  /** No values are gathered here, and the shards announce their own work. */
-  announceLongWork(): void {}
-
-  abortAsTooLarge(): void {
-    this.#isPossible = false;
-  }
+  return replies;
 }

@@ -22,6 +22,8 @@ export interface CrossShardOperation {
   readonly encoded?: Uint8Array | undefined;
   /** The limit on the values that a pipeline may fetch. See `TxnFlags.budgetCode`. */
   readonly budgetCode?: number;
+  /** The slots of a pipeline of writes. Its keys then need not be collected. */
+  readonly slots?: ReadonlySet<number> | undefined;
   /** See `TxnRequest.writers`. */
   readonly writers?: readonly number[] | undefined;
   /** See `TxnRequest.session`. */

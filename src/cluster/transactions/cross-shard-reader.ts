@@ -23,7 +23,7 @@ import { ApplyContext } from "../../replica/apply/apply-context.ts";
 import type { DoneOutcome, Outcome } from "../../replica/outcome.ts";
 import { RespWriter } from "../../resp/writer.ts";
 import type { EmptyShard } from "../../replica/cross-shard/empty-shard.ts";
-import { CommandRead } from "./command-reads.ts";
+import type { CommandReads } from "./command-reads.ts";
 import type { CrossShardOperation, SlotOwners } from "./cross-shard-operation.ts";
 import { confirmLeaders } from "./confirm-leaders.ts";
 import { bytesOf, type LogPort, SHARD_REMOVED } from "./log-port.ts";
@@ -58,10 +58,12 @@ export interface ShardKeys {
 export class CrossShardReader {
   readonly #port: LogPort;
   readonly #host: CrossShardReaderHost;
+  readonly #commandReads: CommandReads;
   #scratch: ScratchKeyspace | null = null;
   readonly #writer = new RespWriter(4096, limits.defaultReplyBytesMax);
 
-  constructor(port: LogPort, host: CrossShardReaderHost) {
+  constructor(port: LogPort, host: CrossShardReaderHost, commandReads: CommandReads) {
+    this.#commandReads = commandReads;
     this.#port = port;
     this.#host = host;
   }
@@ -83,12 +85,9 @@ export class CrossShardReader {
       const failure = await confirmLeaders(this.#port, shards, read.command.id === CommandId.exec);
       if (failure !== null) return failure === SHARD_REMOVED ? null : failure;
     }
-    if (map !== null && this.#port.notifications?.hasMissEvents !== true) {
-      const { empty, clock, workMax, semantics } = this.#host;
-      const pinned = { timeMs: clock.wallMs(), workMax, semantics };
-      const reply = await new CommandRead(empty, map, pinned).run(this.#port, read);
-      if (reply !== null) return { outcome: "done", reply, usec: 0 };
-    }
+    const divided = map && this.#commandReads.divide(read, map);
+    const reply = divided ? (await this.#commandReads.run([[divided]], true))?.[0]![0] : undefined;
+    if (reply !== undefined) return { outcome: "done", reply, usec: 0 };
     for (let attempt = 0; attempt < ATTEMPTS_MAX; attempt++) {
       const fetches = groups.map(({ shard, keys }) => this.#fetch(shard, keys, read));
       const found = (await Promise.all(fetches)).filter((keys) => keys !== null);

@@ -4,7 +4,7 @@ import { limits } from "../../base/limits/limits.ts";
 import { slotOfKey } from "../../base/slot.ts";
 import { CommandId } from "../../commands/ids.ts";
 import type { TxnRequest } from "../../commands/internal/leader-requests.ts";
-import { decodeOperation, operationCommandId } from "../../commands/internal/operation.ts";
+import { operationCommandId } from "../../commands/internal/operation.ts";
 import { readsAllKeys } from "../../commands/internal/operation-keys.ts";
 import {
   markPipeline,
@@ -14,8 +14,9 @@ import {
 import { TxnStatus } from "../../commands/internal/txn-format.ts";
 import type { OperationResult } from "../../replica/cross-shard/group-run.ts";
 import type { TxnOperation } from "../../replica/cross-shard/operation-run.ts";
+import { decodeCall } from "../../replica/cross-shard/sharded-data.ts";
 import type { Outcome } from "../../replica/outcome.ts";
-import { Args } from "../../resp/args.ts";
+import { argumentsOf } from "../../resp/args-builder.ts";
 
 const RUN_AGAIN = Uint8Array.of(TxnStatus.finished);
 const TOO_LARGE = Uint8Array.of(TxnStatus.tooLarge);
@@ -23,7 +24,7 @@ const LINE_END = Buffer.from("\r\n");
 
 export class GroupMember {
   readonly request: TxnRequest;
-  /** The scripts of a pipeline, or else the one operation. */
+  /** The operations of a pipeline, or else the one operation. */
   readonly operations: readonly TxnOperation[];
   /** The declared slots. There is at least one, because the time comes from the locks. */
   readonly slots: ReadonlySet<number>;
@@ -33,6 +34,8 @@ export class GroupMember {
   runsAlone = false;
   /** Whether it is `DBSIZE`, `KEYS` or `RANDOMKEY`, whose gateway can wait without locks. */
   readonly readsAllKeys: boolean;
+  /** Whether it combines operations that its gateway can also run one by one. */
+  readonly isBatch: boolean;
   readonly #isScriptPipeline: boolean;
 
   constructor(request: TxnRequest, sinceMs: number, answer: GroupMember["answer"]) {
@@ -44,37 +47,32 @@ export class GroupMember {
     this.answer = answer;
     const id = operationCommandId(viewOf(operation), 0);
     this.readsAllKeys = readsAllKeys(id);
+    this.isBatch = (request.flags.budgetCode ?? 0) > 0;
     this.#isScriptPipeline = id === CommandId.scriptPipeline;
-    const all = this.#isScriptPipeline ? argumentsOf(operation) : [operation];
+    const all = this.#isScriptPipeline
+      ? argumentsOf(decodeCall(operation, 2).args, 1)
+      : [operation];
     this.operations = all.map((bytes) => ({ bytes, protocol, writers: request.writers }));
   }
 
   /** Returns the reply for the gateway, given the results of at least the first operation. */
   replyOf(results: readonly OperationResult[]): Uint8Array {
     const { reply, isAborted } = results[0]!;
-    // Only a pipeline of commands has a budget. One by one, its other commands can succeed.
-    if (reply === null || (isAborted && (this.request.flags.budgetCode ?? 0) > 0)) return TOO_LARGE;
+    // Alone, the operation may succeed, because a single shard has wider limits.
+    if (reply === null || (isAborted && this.isBatch)) return TOO_LARGE;
     if (!this.#isScriptPipeline) return reply;
-    const strings = results.flatMap((each) => [
-      Buffer.from(`$${each.reply!.length}\r\n`),
-      each.reply!,
-      LINE_END,
-    ]);
-    return Buffer.concat([Buffer.from(`*${results.length}\r\n`), ...strings]);
+    const parts: Uint8Array[] = [Buffer.from(`*${results.length}\r\n`)];
+    for (const each of results)
+      parts.push(Buffer.from(`$${each.reply!.length}\r\n`, "latin1"), each.reply!, LINE_END);
+    return Buffer.concat(parts);
   }
 
   /** Returns what a retry gets. If the request had no effect, it simply runs again. */
   storedReplyOf(reply: Uint8Array, results: readonly OperationResult[]): Uint8Array {
     if (results.every(({ hasEffects, isAborted }) => !hasEffects && !isAborted)) return RUN_AGAIN;
     const fits = reply.length <= Math.max(limits.longRepliesBytesMax, SHORT_REPLY_BYTES_MAX);
-    const isPipeline = this.#isScriptPipeline || (this.request.flags.budgetCode ?? 0) > 0;
+    const isPipeline = this.#isScriptPipeline || this.isBatch;
     const marked = isPipeline ? markPipeline(reply) : reply;
     return fits ? marked : withoutLongReplies(marked);
   }
-}
-
-function argumentsOf(operation: Uint8Array): Uint8Array[] {
-  const args = new Args();
-  decodeOperation(operation, viewOf(operation), 0, args);
-  return Array.from({ length: args.count - 1 }, (_, at) => args.bytesAt(at + 1));
 }

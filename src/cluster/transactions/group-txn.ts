@@ -57,7 +57,7 @@ export class GroupTxn {
       ),
       replies: new RememberedReplies(),
       seed,
-      isShared: members.length > 1,
+      isShared: members.length > 1 || members[0]!.isBatch,
       slots: new Set(members.flatMap(({ slots }) => [...slots])),
     };
   }
@@ -67,7 +67,14 @@ export class GroupTxn {
     let status = await this.#attemptOnSlots(firstMode);
     if (status === TxnStatus.needsAllSlots) status = await this.#attemptOnAll(turns);
     if (this.state !== "committed") this.state = "abandoned";
-    if (status === MUST_RUN_ALONE) this.#members[0]!.runsAlone = true;
+    if (status === MUST_RUN_ALONE) {
+      const first = this.#members[0]!;
+      first.runsAlone = true;
+      if (first.isBatch) {
+        first.answer(this.#coordinator.rejectAsTooLarge(first.request));
+        return this.#members.slice(1);
+      }
+    }
     if (status === TxnStatus.done || status === MUST_RUN_ALONE) return this.#members;
     for (const { request, answer } of this.#members) answer(this.#coordinator.reject(request));
     return [];
@@ -193,8 +200,12 @@ export class GroupTxn {
     this.#end(locks, { timeMs, outcomes });
     this.#onCommitted(results);
     const answer = (): void => {
-      for (const { member, own, reply: bytes } of decided)
-        member.answer({ outcome: "done", reply: bytes, usec: own[0]!.usec });
+      for (const { member, own, reply: bytes } of decided) {
+        const times = own.map(({ usec }) => usec);
+        const usec = Math.max(...times);
+        const timed = member.operations[times.indexOf(usec)]!.bytes;
+        member.answer({ outcome: "done", reply: bytes, usec, timed });
+      }
     };
     if (outcomes.length === 0 || this.#host.notifications?.hasEvents !== true) answer();
     else this.#untilFinalized().then(answer).catch(this.#host.onFatal);

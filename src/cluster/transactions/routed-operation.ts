@@ -24,6 +24,14 @@ interface ShardKeyGroup {
   readonly names: { readonly keys: Uint8Array[]; readonly system: Uint8Array[] };
 }
 
+const NO_NAME = new Uint8Array(0);
+
+/** Returns one placeholder key for each slot. A transaction that logs commands locks only slots. */
+export function keysFor(slots: ReadonlySet<number>): NamedKeys {
+  const keys = Array.from(slots, (slot) => pointerOf(slot, NO_NAME));
+  return { keys, tokens: [], allSlots: false, readsAll: false, onlyReads: false, isBlind: false };
+}
+
 /** Adds the keys that an earlier attempt has found. */
 export function withUndeclared(
   operation: RoutedOperation,

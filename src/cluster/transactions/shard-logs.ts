@@ -327,8 +327,8 @@ class StepSession implements ReplyTarget {
     this.rawReply(sequence, this.#reply.take());
   }
 
-  onTimed(_command: DataCommand, usec: number): void {
-    if (this.#done !== null) this.#done.usec = usec;
+  onTimed(_command: DataCommand, usec: number, { bytes }: Args): void {
+    if (this.#done !== null) [this.#done.usec, this.#done.timed] = [usec, bytes];
     this.#done = null;
   }
 

@@ -212,7 +212,7 @@ export class Transactions {
       else result = await coordinator.runRequest(request);
       if (result.outcome === "done") {
         sendReply(target, sequence, result.reply);
-        const { command, args: sent } = decodeCall(request.operation, request.protocol);
+        const { command, args: sent } = decodeCall(result.timed ?? request.operation, 2);
         const usec = isStatus(result.reply) ? undefined : result.usec;
         if (usec !== undefined)
           target.onTimed?.(command, usec, sent, 0, undefined, request.session);

@@ -47,7 +47,7 @@ export interface TxnPlan {
   readonly group: GroupRun;
   readonly replies: RememberedReplies;
   readonly seed: number;
-  /** Whether the transaction has several requests. */
+  /** Whether the transaction may serve several connections. */
   readonly isShared: boolean;
   /** The declared slots, and those that runs have found. */
   readonly slots: Set<number>;

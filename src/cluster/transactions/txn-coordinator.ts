@@ -200,7 +200,7 @@ export class TxnCoordinator {
     if (Array.isArray(parts)) return this.#commit(transaction, id, parts);
     void this.end(id, participants, UNCHANGED);
     if (typeof parts !== "number") return parts;
-    if (parts === TxnStatus.tooLarge) return this.#rejectAsTooLarge(transaction);
+    if (parts === TxnStatus.tooLarge) return this.rejectAsTooLarge(transaction);
     const hasConflict = noWait && parts === TxnStatus.locked;
     return hasConflict ? this.#attempt(transaction, false) : this.reject(transaction);
   }
@@ -221,7 +221,7 @@ export class TxnCoordinator {
    * Rejects with a status, which reaches the gateway intact. A forwarded failure keeps only its
    * text.
    */
-  async #rejectAsTooLarge(transaction: TxnRequest): Promise<Outcome> {
+  async rejectAsTooLarge(transaction: TxnRequest): Promise<Outcome> {
     const outcome = await this.reject(transaction);
     if (outcome.outcome !== "done" || outcome.reply[0] !== TxnStatus.finished) return outcome;
     return { ...outcome, reply: Uint8Array.of(TxnStatus.tooLarge) };

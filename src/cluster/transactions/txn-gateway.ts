@@ -24,9 +24,11 @@ import { REPLY_DISCARDED } from "../../replica/apply/session-table.ts";
 import type { Outcome } from "../../replica/outcome.ts";
 import { AllKeysReader, NEEDS_LOCKS } from "./all-keys.ts";
 import { AtomicReads } from "./atomic-reads.ts";
+import { CommandReads } from "./command-reads.ts";
 import type { FeatureLevel } from "../feature-level.ts";
 import {
   groupByShard,
+  keysFor,
   type RoutedOperation,
   transactionOf,
   withUndeclared,
@@ -66,6 +68,7 @@ export type CrossShardOutcome = Outcome | typeof AGAIN;
 export class TxnGateway {
   readonly ids: TxnIds;
   readonly atomicReads: AtomicReads;
+  readonly commandReads: CommandReads;
   readonly #port: LogPort;
   readonly #keyReads: CrossShardReader;
   readonly #admission: RequestAdmission;
@@ -84,7 +87,8 @@ export class TxnGateway {
     this.#level = level;
     this.#clock = host.clock;
     this.ids = new TxnIds(identity);
-    this.#keyReads = new CrossShardReader(port, host);
+    this.commandReads = new CommandReads(port, host);
+    this.#keyReads = new CrossShardReader(port, host, this.commandReads);
     this.#admission = new RequestAdmission(host.clock);
     this.atomicReads = new AtomicReads(port, host.random, host.clock, level);
     this.#allKeys = new AllKeysReader(port, host.random, host.clock, this.atomicReads);
@@ -112,7 +116,7 @@ export class TxnGateway {
       const usec = (this.#clock.monotonicMs() - startMs) * 1000;
       if (reply !== NEEDS_LOCKS) return reply === null ? AGAIN : { outcome: "done", reply, usec };
     }
-    const named = namedKeys(command, args);
+    const named = operation.slots ? keysFor(operation.slots) : namedKeys(command, args);
     const keysOnly = named.isBlind || NEED_NO_VALUES.has(command.id);
     const encoded: RoutedOperation = {
       bytes: operation.encoded ?? encodedOperation(command.id, database, args),
@@ -154,6 +158,11 @@ export class TxnGateway {
    */
   get acceptsPipelines(): boolean {
     return this.ids.retainedBytes <= RETAINED_BYTES_MAX;
+  }
+
+  /** Whether all nodes accept pipelines with arbitrary writes, or with reads that may be long. */
+  get acceptsBatches(): boolean {
+    return this.#level.supports("batchedOperations");
   }
 
   /** Tries a read without locks. Returns null if it must run as a transaction. */
@@ -208,7 +217,7 @@ export class TxnGateway {
       reply !== null && reply.length > 0,
       "a coordinator's response contains a reply or a status",
     );
-    return { outcome: "done", reply: unmarkPipeline(reply), usec: outcome.usec };
+    return { ...outcome, reply: unmarkPipeline(reply) };
   }
 
   /**

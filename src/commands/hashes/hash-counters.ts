@@ -38,7 +38,6 @@ export const hashCounterCommands: readonly DataCommand[] = defineCommands("hash"
     redisReplica: "send",
     blind: false,
     memory: [],
-    isShort: true,
     apply: hincrby,
   },
   {

@@ -11,6 +11,7 @@ import { RespWriter } from "../../resp/writer.ts";
 import type { CommandContext, DataCommand } from "../command.ts";
 import { applyCollecting, loadErrorOf } from "../read-memory.ts";
 import { internalCommand } from "../define.ts";
+import { isLongRead } from "../long-elements.ts";
 import { visitKeys } from "../table.ts";
 import { NameRanges } from "./txn-format.ts";
 import { replyBytes } from "./txn-steps.ts";
@@ -23,6 +24,9 @@ import { decodeStep, FIRST_STEP, releaseBytes } from "./steps.ts";
  */
 const POINT_BYTES = 10;
 const END_BYTES = 4;
+/** The offset of the earlier read point in the first argument of a read. */
+const SINCE_AT = 3;
+const NO_POINT = new Uint8Array(0);
 
 const stepArgs = new Args();
 const replies = new RespWriter(4096, limits.txnPrepareBytesMax);
@@ -57,35 +61,47 @@ export const readStepsCommand: DataCommand = internalCommand("transactions", {
  *
  * @param shares For a transaction, the number of requests among which its work limit is divided. If
  *   the steps exceed their share, none gets a reply.
+ * @param since An earlier read point. The reply tells whose keys are unchanged since then.
  */
 export function readStepsArguments(
   steps: readonly Uint8Array[],
   protocol: number,
   shares = 0,
+  since: Uint8Array = NO_POINT,
 ): Args {
-  const head = shares === 0 ? [protocol] : [protocol, shares & 0xff, shares >>> 8];
-  return argsOfParts([Uint8Array.from(head), ...steps]);
+  const head = Buffer.concat([Uint8Array.of(protocol, shares & 0xff, shares >>> 8), since]);
+  return argsOfParts([head, ...steps]);
+}
+
+/**
+ * Encodes the arguments that validate steps. The reply has one byte per step, which is 1 if its
+ * keys are unchanged since the read point.
+ */
+export function checkStepsArguments(steps: readonly Uint8Array[], point: Uint8Array): Args {
+  return argsOfParts([point, ...steps]);
 }
 
 /** Gives access to the replies of the steps that a shard has run. */
 export class StepReplies {
+  /** The read point of the replies. */
+  readonly point: Uint8Array;
   readonly #bytes: Uint8Array;
   readonly #view: DataView;
   readonly #from: number;
+  readonly #end: number;
 
   /** @param count The number of steps that were sent. */
   constructor(bytes: Uint8Array, count: number) {
+    this.point = Uint8Array.from(bytes.subarray(0, POINT_BYTES));
     this.#bytes = bytes;
     this.#view = viewOf(bytes);
     this.#from = POINT_BYTES + count * END_BYTES;
+    this.#end = this.#from + this.#view.getUint32(this.#from - END_BYTES, true);
   }
 
-  /**
-   * Encodes the arguments that validate the same steps. The reply has one byte per step, which is 1
-   * if its result is still valid.
-   */
-  checkArguments(steps: readonly Uint8Array[]): Args {
-    return argsOfParts([this.#bytes.subarray(0, POINT_BYTES), ...steps]);
+  /** Whether a step's keys were unchanged since the read point in the request, if it had one. */
+  wasUnchanged(nth: number): boolean {
+    return this.#bytes[this.#end + nth] === 1;
   }
 
   /** Returns the reply of a step, or null if the step was not run. */
@@ -108,11 +124,16 @@ function read(context: CommandContext, args: Args, reply: ReplyWriter): void {
   let isTooCold = false as boolean;
   const isOverLimit = (): boolean =>
     isTooCold || areTooLong() || context.work * shares > context.workMax;
+  const since = args.length(1) > SINCE_AT ? pointAt(args, SINCE_AT) : null;
+  const unchanged = Buffer.alloc(since === null ? 0 : args.count - FIRST_STEP);
   context.work = 0;
   for (let index = FIRST_STEP; index < args.count && !isOverLimit(); index++) {
     const command = enterStep(context, args, index);
     if (shares === 0) context.work = 0;
-    if (readableKeys(context, command) !== null) {
+    const names =
+      shares === 0 && mustRunAlone(context, command) ? null : readableKeys(context, command);
+    if (names !== null) {
+      if (since !== null && areUnchanged(context, names, since)) unchanged[index - FIRST_STEP] = 1;
       isTooCold = isBounded && loadErrorOf(keyspace, context.database, command, stepArgs) !== null;
       if (!isBounded) command.apply(context, stepArgs, replies);
       else if (!isTooCold) applyCollecting(command, context, stepArgs, replies);
@@ -121,7 +142,16 @@ function read(context: CommandContext, args: Args, reply: ReplyWriter): void {
   }
   const isRejected = isOverLimit();
   const bytes = replies.take();
-  replyBytes(reply, isRejected ? head.fill(0, POINT_BYTES) : Buffer.concat([head, bytes]));
+  replyBytes(
+    reply,
+    isRejected ? head.fill(0, POINT_BYTES) : Buffer.concat([head, bytes, unchanged]),
+  );
+}
+
+/** Whether a step of a pipeline would delay other clients, or risk the replies of other steps. */
+function mustRunAlone({ keyspace, database }: CommandContext, { long }: DataCommand): boolean {
+  if (replies.length > limits.txnPrepareBytesMax / 2) return true;
+  return !!long && isLongRead(long, keyspace, database, stepArgs, keyspace.size(database));
 }
 
 /** Whether the replies exceed the size limit. If so, no step gets a reply. */
@@ -129,20 +159,38 @@ function areTooLong(): boolean {
   return replies.overflowed || replies.length > limits.txnPrepareBytesMax;
 }
 
+interface ReadPoint {
+  readonly version: number;
+  readonly position: number;
+}
+
+function pointAt(args: Args, offset: number): ReadPoint {
+  const at = args.offset(1) + offset;
+  return { version: args.view.getFloat64(at, true), position: args.view.getUint16(at + 8, true) };
+}
+
+/** Whether keys have been neither written nor removed since a read point, and have not expired. */
+function areUnchanged(
+  { keyspace, nowMs }: CommandContext,
+  names: NameRanges,
+  { version, position }: ReadPoint,
+): boolean {
+  const { txnKeys, hasExpiries, writeVersion } = keyspace;
+  if (version > writeVersion || !txnKeys.areUnchanged(names, version, position)) return false;
+  return !hasExpiries || txnKeys.dueAt(names) > nowMs;
+}
+
 function check(context: CommandContext, args: Args, reply: ReplyWriter): void {
-  const { keyspace, nowMs } = context;
-  const { txnKeys, hasExpiries } = keyspace;
-  const version = args.view.getFloat64(args.offset(1), true);
-  const position = args.view.getUint16(args.offset(1) + 8, true);
+  const { keyspace } = context;
+  const point = pointAt(args, 0);
   const isValid = Buffer.alloc(args.count - FIRST_STEP, 1);
   // Locking or migrating slots also advances the write version, so this check covers them too.
   const isUnwritten =
-    keyspace.writeVersion === version && keyspace.writing.writePosition === position;
-  const end = isUnwritten && !hasExpiries ? FIRST_STEP : args.count;
+    keyspace.writeVersion === point.version && keyspace.writing.writePosition === point.position;
+  const end = isUnwritten && !keyspace.hasExpiries ? FIRST_STEP : args.count;
   for (let index = FIRST_STEP; index < end; index++) {
     const names = readableKeys(context, enterStep(context, args, index));
-    const isSame = names !== null && txnKeys.areUnchanged(names, version, position);
-    if (!isSame || (hasExpiries && txnKeys.dueAt(names) <= nowMs)) isValid[index - FIRST_STEP] = 0;
+    if (names === null || !areUnchanged(context, names, point)) isValid[index - FIRST_STEP] = 0;
   }
   replyBytes(reply, isValid);
 }

@@ -112,7 +112,6 @@ function expireCommand(
     redisReplica: "send",
     blind: false,
     memory: [],
-    isShort: relative,
     apply: (context, args, reply) => expire(context, args, reply, name, unitMs, relative),
   };
 }

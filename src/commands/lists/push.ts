@@ -25,7 +25,6 @@ export const listPushCommands: readonly DataCommand[] = defineCommands("list", [
     since: "1.0.0",
     events: { class: "l", name: "lpush" },
     feed: "sameCommand",
-    isShort: true,
     apply: (context, args, reply) => pushAll(context, args, reply, "left", false),
   },
   {
@@ -36,7 +35,6 @@ export const listPushCommands: readonly DataCommand[] = defineCommands("list", [
     since: "1.0.0",
     events: { class: "l", name: "rpush" },
     feed: "sameCommand",
-    isShort: true,
     apply: (context, args, reply) => pushAll(context, args, reply, "right", false),
   },
   {

@@ -29,7 +29,6 @@ export const setMemberCommands: readonly DataCommand[] = defineCommands("set", [
     redisReplica: "send",
     blind: false,
     memory: [],
-    isShort: true,
     apply: sadd,
   },
   {
@@ -47,7 +46,6 @@ export const setMemberCommands: readonly DataCommand[] = defineCommands("set", [
     redisReplica: "send",
     blind: false,
     memory: [],
-    isShort: true,
     apply: srem,
   },
   {

@@ -58,7 +58,6 @@ export const addCommands: readonly DataCommand[] = defineCommands("sorted-set", 
     redisReplica: "send",
     blind: false,
     memory: [],
-    isShort: true,
     apply: (context, args, reply) => zadd(context, args, reply, false),
   },
   {

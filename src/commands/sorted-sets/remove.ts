@@ -37,7 +37,6 @@ export const removeCommands: readonly DataCommand[] = defineCommands("sorted-set
     complexity: "O(log N) per member, with N members in the set",
     events: { class: "z", name: "zrem" },
     memory: [],
-    isShort: true,
     apply: zrem,
   },
   {

@@ -117,7 +117,6 @@ export const stringWriteCommands: readonly DataCommand[] = defineCommands("strin
     redisReplica: "send",
     blind: false,
     memory: [],
-    isShort: true,
     apply: setnx,
   },
   {

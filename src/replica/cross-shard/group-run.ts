@@ -2,6 +2,7 @@
 // space runs out, or an operation is aborted, the remaining ones are left for another transaction.
 import { limits } from "../../base/limits/limits.ts";
 import { bytesText } from "../../base/sizes.ts";
+import { RespWriter } from "../../resp/writer.ts";
 import { CORRUPT_VALUE_ERROR } from "../../storage/disk/value-log.ts";
 import { OverBudget } from "../write-memory/write-meter.ts";
 import { OperationRun, type TxnOperation } from "./operation-run.ts";
@@ -10,6 +11,8 @@ import type { Pausable, TxnScripts } from "./txn-scripts.ts";
 
 /** No further operation starts after a run has taken this long. */
 const RUN_MS_MAX = 50;
+/** The initial size of the reply buffer of a run. */
+const REPLY_BYTES = 64;
 
 /** The result of one operation. */
 export interface OperationResult {
@@ -52,13 +55,14 @@ export class GroupRun {
     const { clock, threads } = this.scripts.runner;
     const results: OperationResult[] = [];
     const firstMs = clock.monotonicMs();
+    const writer = RespWriter.for(run, REPLY_BYTES);
     let replyBytes = 0;
     this.scripts.beginRun(run);
     for (const operation of this.#operations) {
       const startMs = clock.monotonicMs();
       const isFull = run.writtenBytes + replyBytes > limits.scriptedEntryBytesMax;
       if (results.length > 0 && (isFull || startMs - firstMs > RUN_MS_MAX)) break;
-      const details = new OperationRun(run, this.scripts);
+      const details = new OperationRun(run, this.scripts, writer);
       const own = yield* details.run(operation);
       const { isAborted, hasEffects } = details;
       this.#hasScanned ||= run.scannedPages > 1;

@@ -22,7 +22,7 @@ import {
 import { TOO_MUCH_WORK } from "../../commands/reworded-errors.ts";
 import type { Args } from "../../resp/args.ts";
 import { argsOfParts } from "../../resp/args-builder.ts";
-import { RespWriter } from "../../resp/writer.ts";
+import type { RespWriter } from "../../resp/writer.ts";
 import { deliverableBytesOf } from "../write-memory/reply-estimate.ts";
 import {
   type AtomicFailure,
@@ -43,8 +43,6 @@ import type { Pausable, TxnScripts } from "./txn-scripts.ts";
 
 /** The reply of an EXEC without commands whose watched keys are unchanged. */
 const UNCHANGED = Buffer.from("*0\r\n");
-/** The initial size of a reply buffer, of which each operation of each run has its own. */
-const REPLY_BYTES = 64;
 
 /** An encoded operation with the RESP version of its client. */
 export interface TxnOperation {
@@ -83,10 +81,11 @@ export class OperationRun implements OperationEffects {
   readonly #excessive = new Set<DataCommand>();
   #writers: readonly number[] = [];
 
-  constructor(run: TxnRun, scripts: TxnScripts) {
+  /** @param reply The operations of a run use it one after another. */
+  constructor(run: TxnRun, scripts: TxnScripts, reply: RespWriter) {
     this.#run = run;
     this.#scripts = scripts;
-    this.#reply = RespWriter.for(run, REPLY_BYTES);
+    this.#reply = reply;
     this.#savepoint = run.savepoint();
     this.writtenBefore = run.writtenBytes;
   }

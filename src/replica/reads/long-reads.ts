@@ -4,6 +4,7 @@ import { limits } from "../../base/limits/limits.ts";
 import { viewOf } from "../../base/bytes.ts";
 import { invariant } from "../../base/invariant.ts";
 import type { CommandContext, DataCommand, LongRead, ReadTime } from "../../commands/command.ts";
+import { isLongRead } from "../../commands/long-elements.ts";
 import {
   decodeOperation,
   encodeOperation,
@@ -131,10 +132,8 @@ export class LongReads {
   isLong({ long }: DataCommand, database: number, args: Args): boolean {
     if (long === undefined) return false;
     const { isLeader, keyspace } = this.#host;
-    if (!long.isLong(args, isLeader ? keyspace.size(database) : Infinity)) return false;
-    if (long.isValueLong === undefined) return true;
-    // If the value is corrupt, the ordinary read reports it.
-    return unlessCorrupt(() => long.isValueLong!(args, keyspace, database)) ?? false;
+    const keys = isLeader ? keyspace.size(database) : Infinity;
+    return isLongRead(long, keyspace, database, args, keys);
   }
 
   /**

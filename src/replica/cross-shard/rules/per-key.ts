@@ -1,7 +1,8 @@
 // The rules that run the client's own command on subsets of its keys.
 import { latin1 } from "../../../base/bytes.ts";
-import { argumentsOf } from "../../../resp/args-builder.ts";
-import { takeRanks } from "../sharded-data.ts";
+import { slotOf } from "../../../base/slot.ts";
+import { argsAt, argsOf, argumentsOf } from "../../../resp/args-builder.ts";
+import { type ClientCall, takeRanks } from "../sharded-data.ts";
 import { checked, type CommandRun } from "./command-run.ts";
 import { firstJsonError } from "./json-errors.ts";
 import { elementsOf, integerReply, isError, joined, sumOf } from "./replies.ts";
@@ -10,7 +11,7 @@ const NOT_SET = integerReply(0);
 const NIL = Buffer.from("$-1\r\n");
 
 /** The keys of a command, each of which may be followed by its own arguments. */
-class KeyList {
+export class KeyList {
   readonly indexes: readonly number[];
   /** The index of the first argument after the list. */
   readonly end: number;
@@ -28,7 +29,13 @@ class KeyList {
   }
 
   byShard(): number[][] {
-    return this.#run.byShard(this.indexes, (index) => this.#run.args.bytesAt(index));
+    const { args, data } = this.#run;
+    const groups = new Map<number, number[]>();
+    for (const index of this.indexes) {
+      const shard = data.shardOf(slotOf(args.view, args.offset(index), args.length(index)));
+      groups.getOrInsertComputed(shard, () => []).push(index);
+    }
+    return [...groups.values()];
   }
 
   /** Puts the missed keys, which the calls have found by shard, in the order of the arguments. */
@@ -40,33 +47,49 @@ class KeyList {
       if (names.has(latin1(args.bytesAt(index)))) missed.push(args.bytesAt(index));
   }
 
-  /** Runs the command with only the keys at these indexes. */
-  callWith(indexes: readonly number[]): Uint8Array {
-    const { args, command } = this.#run;
-    const { countAt, first } = command.keys;
+  /** Returns the command with only the keys at these indexes. */
+  callOf(indexes: readonly number[]): ClientCall {
+    const { args, command, database, protocol } = this.#run;
     const all = this.#ranks;
     const ranks = all && indexes.map((index) => all[(index - this.indexes[0]!) / this.#step]!);
-    return this.#run
-      .ranked(ranks)
-      .tryCall(command.name, [
-        ...argumentsOf(args, 1, countAt ?? first),
-        ...(countAt === undefined ? [] : [`${indexes.length}`]),
-        ...indexes.flatMap((index) => argumentsOf(args, index, index + this.#step)),
-        ...argumentsOf(args, this.end),
-      ]);
+    const kept: number[] = [];
+    for (let index = 0; index < this.indexes[0]!; index++) kept.push(index);
+    for (const index of indexes)
+      for (let at = 0; at < this.#step && index + at < args.count; at++) kept.push(index + at);
+    for (let index = this.end; index < args.count; index++) kept.push(index);
+    const [own, { countAt }] = [argsAt(args, kept), command.keys];
+    if (countAt === undefined) return { command, args: own, database, protocol, ranks };
+    const words = [...argumentsOf(own, 0, countAt), `${indexes.length}`];
+    const counted = argsOf([...words, ...argumentsOf(own, countAt + 1)]);
+    return { command, args: counted, database, protocol, ranks };
+  }
+
+  /** Runs {@link callOf}. */
+  callWith(indexes: readonly number[]): Uint8Array {
+    const reply = this.#run.data.call(this.callOf(indexes));
+    this.#run.keepLastMisses();
+    return reply;
+  }
+
+  /** Merges the arrays that have one element for each key of a group. */
+  merge(groups: readonly number[][], replies: readonly Uint8Array[]): Uint8Array {
+    const values: Uint8Array[] = this.indexes.map(() => NIL);
+    for (const [nth, group] of groups.entries()) {
+      const found = elementsOf(replies[nth]);
+      for (let at = 0; at < group.length; at++)
+        values[group[at]! - this.indexes[0]!] = found[at] ?? NIL;
+    }
+    return joined(this.#run.protocol, values, (reply) => reply.array(values.length));
   }
 }
 
 /** The rule for a command that returns one element for each key. */
 export function listsValues(run: CommandRun): Uint8Array {
   const keys = new KeyList(run);
-  const values: Uint8Array[] = keys.indexes.map(() => NIL);
-  for (const group of keys.byShard()) {
-    const found = elementsOf(checked(keys.callWith(group)));
-    for (const [at, index] of group.entries()) values[index - keys.indexes[0]!] = found[at] ?? NIL;
-  }
+  const groups = keys.byShard();
+  const replies = groups.map((group) => checked(keys.callWith(group)));
   keys.sortMisses();
-  return joined(run.protocol, values, (reply) => reply.array(values.length));
+  return keys.merge(groups, replies);
 }
 
 /** The rule for a command that returns a number of keys. */
