@@ -133,9 +133,9 @@ export const requestLimits: Record<RequestLimit, Limit> = {
     value: 32 * KIB,
     unit: "bytes",
     description:
-      "Approximate size of the values that a pipeline copies between shards, in addition to " +
-      "four times the size of its commands.",
-    whenExceeded: "Its commands are sent to the data instead.",
+      "Approximate size of the values that pipelined reads copy between shards, in addition to " +
+      "four times the size of their commands.",
+    whenExceeded: "The commands are sent to the data instead.",
     simulatedRange: [128, 8 * KIB],
     isInternal: true,
   },

@@ -266,3 +266,15 @@ test("an aborted operation leaves the rest of its batch to run once and in order
     numbers(1, 2, 3, 4),
   ]);
 });
+
+test("a coordinator without memory does not reject a script of another shard", async () => {
+  await loadScripts();
+  const cluster = await shardedCluster();
+  const { scripts } = cluster.replicaAt(2, 2);
+  const value = { ...scripts.services, writeRejection: () => "OOM" };
+  Object.defineProperty(scripts, "services", { value });
+  const count = (shard: number): string[] =>
+    script("return redis.call('incr', KEYS[1])", cluster.keyIn(shard));
+  const [replies] = await send(cluster, [1, 2, 1, 2].map(count));
+  expect(replies!.map((reply) => reply.slice(0, 4))).toEqual([":1\r\n", "-OOM", ":2\r\n", "-OOM"]);
+});

@@ -17,8 +17,8 @@ const SLOT_OF_A = slotOfKey(Buffer.from("a"));
 const map = { shardOf: (slot: number) => (slot === SLOT_OF_A ? 1 : 2), shards: [1, 2], version: 1 };
 const empty = new EmptyShard([1, 2]);
 
-/** Runs a transaction on the sets `a` and `b`. One keyspace serves as both of their shards. */
-async function exec(workMax: number, ...lines: string[]): Promise<string | null> {
+/** Returns reads of the sets `a` and `b`. One keyspace serves as both of their shards. */
+function setUp(workMax: number) {
   const tester = new ShardTester(1);
   for (const key of ["a", "b"]) tester.run(0, "sadd", key, ...MEMBERS);
   const { leader, timeMs } = tester;
@@ -31,9 +31,14 @@ async function exec(workMax: number, ...lines: string[]): Promise<string | null>
     },
     read: () => Promise.resolve(null),
   };
-  const args = argsOf(["", "", ...lines.map((line) => encodeCall(callOf(line)))]);
   const clock = { wallMs: () => timeMs };
   const reads = new CommandReads(port, { empty, clock, workMax, semantics: LATEST_SEMANTICS });
+  return { tester, port, reads };
+}
+
+async function exec(workMax: number, ...lines: string[]): Promise<string | null> {
+  const { reads } = setUp(workMax);
+  const args = argsOf(["", "", ...lines.map((line) => encodeCall(callOf(line)))]);
   const read = reads.divide({ command: execCommand, args, database: 0, protocol: 2 }, map);
   const reply = read && (await reads.run([[read]], true))[0][0];
   return reply ? Buffer.from(reply).toString() : null;
@@ -49,4 +54,20 @@ test("a read stops at the first call that depends on a reply", async () => {
   const evaluate = vi.spyOn(empty, "evaluate");
   expect(await exec(1000, "sort_ro a by weight*", "scard b")).toBeNull();
   expect(evaluate).toHaveBeenCalledTimes(2);
+});
+
+test("a key with an old version needs a second round if its slot has arrived since", async () => {
+  const { tester, port, reads } = setUp(1000);
+  const run = vi.spyOn(port, "run");
+  const requestsOfRead = async (): Promise<number> => {
+    run.mockClear();
+    tester.run(0, "incr", "other");
+    const [[reply]] = await reads.run([[reads.divide(callOf("exists a b"), map)]]);
+    expect(Buffer.from(reply).toString()).toBe(":2\r\n");
+    return run.mock.calls.length;
+  };
+  expect([await requestsOfRead(), await requestsOfRead()]).toEqual([4, 2]);
+  const { ownership } = tester.leader.keyspace;
+  ownership.setOwner(SLOT_OF_A, ownership.shard, 2);
+  expect([await requestsOfRead(), await requestsOfRead()]).toEqual([4, 2]);
 });

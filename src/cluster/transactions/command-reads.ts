@@ -1,5 +1,5 @@
 // Runs reads of several shards by sending their commands to the shards, without locks and without
-// fetching values. See "Reads" in docs/internals/routing.md.
+// fetching values. See "Read pipelines" in docs/internals/routing.md.
 import { failpoints } from "../../base/failpoints.ts";
 import { injectedBugs } from "../../base/injected-bugs.ts";
 import type { PinnedValues } from "../../commands/command.ts";

@@ -52,7 +52,8 @@ export class GroupMember {
     const all = this.#isScriptPipeline
       ? argumentsOf(decodeCall(operation, 2).args, 1)
       : [operation];
-    this.operations = all.map((bytes) => ({ bytes, protocol, writers: request.writers }));
+    const [{ writers }, isBatched] = [request, this.isBatch];
+    this.operations = all.map((bytes) => ({ bytes, protocol, writers, isBatched }));
   }
 
   /** Returns the reply for the gateway, given the results of at least the first operation. */

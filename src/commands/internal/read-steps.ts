@@ -8,6 +8,7 @@ import { Args } from "../../resp/args.ts";
 import { argsOfParts } from "../../resp/args-builder.ts";
 import type { ReplyWriter } from "../../resp/reply-writer.ts";
 import { RespWriter } from "../../resp/writer.ts";
+import type { SlotOwnership } from "../../storage/ownership.ts";
 import type { CommandContext, DataCommand } from "../command.ts";
 import { applyCollecting, loadErrorOf } from "../read-memory.ts";
 import { internalCommand } from "../define.ts";
@@ -124,7 +125,7 @@ function read(context: CommandContext, args: Args, reply: ReplyWriter): void {
   let isTooCold = false as boolean;
   const isOverLimit = (): boolean =>
     isTooCold || areTooLong() || context.work * shares > context.workMax;
-  const since = args.length(1) > SINCE_AT ? pointAt(args, SINCE_AT) : null;
+  const since = usablePoint(context, args.length(1) > SINCE_AT ? pointAt(args, SINCE_AT) : null);
   const unchanged = Buffer.alloc(since === null ? 0 : args.count - FIRST_STEP);
   context.work = 0;
   for (let index = FIRST_STEP; index < args.count && !isOverLimit(); index++) {
@@ -167,6 +168,23 @@ interface ReadPoint {
 function pointAt(args: Args, offset: number): ReadPoint {
   const at = args.offset(1) + offset;
   return { version: args.view.getFloat64(at, true), position: args.view.getUint16(at + 8, true) };
+}
+
+/** For each replica, a read point since which it has had the same slots. */
+const settled = new WeakMap<SlotOwnership, ReadPoint & { readonly changes: number }>();
+
+/**
+ * Returns null if slots may have arrived since a read point. Their keys have versions from another
+ * shard, which can be lower although they were written later.
+ */
+function usablePoint({ keyspace }: CommandContext, point: ReadPoint | null): ReadPoint | null {
+  const { ownership, writeVersion: version, writing } = keyspace;
+  const { changes } = ownership;
+  if (settled.get(ownership)?.changes !== changes)
+    settled.set(ownership, { changes, version, position: writing.writePosition });
+  const since = settled.get(ownership)!;
+  if (point === null || point.version < since.version) return null;
+  return point.version > since.version || point.position >= since.position ? point : null;
 }
 
 /** Whether keys have been neither written nor removed since a read point, and have not expired. */

@@ -67,7 +67,8 @@ export const SEEDS_BYTES = 8;
 export const SCRIPT_KEYS: KeySpecification = { first: 0, last: 0, step: 0, countAt: 4 };
 
 /**
- * Runs consecutive scripts of one connection. Each argument is one script operation.
+ * Runs consecutive scripts of one connection. Each argument is one script operation. In a request
+ * for a cross-shard transaction, it can also have commands and transactions of many connections.
  *
  * At least the first script runs. The others run while there is time, and until one is terminated.
  * The reply is an array of their replies, each wrapped in a string.

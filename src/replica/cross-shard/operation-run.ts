@@ -38,7 +38,7 @@ import type { ShardCall } from "./call-graph.ts";
 import { replicateAcrossShards } from "./replicated-changes.ts";
 import { type ClientCall, decodeCall } from "./sharded-data.ts";
 import type { TxnRun } from "./txn-run.ts";
-import { type OperationEffects, runGuarded, type TxnScript } from "./txn-script.ts";
+import { type OperationEffects, runGuarded, SCRIPT_STOPPED, type TxnScript } from "./txn-script.ts";
 import type { Pausable, TxnScripts } from "./txn-scripts.ts";
 
 /** The reply of an EXEC without commands whose watched keys are unchanged. */
@@ -50,6 +50,8 @@ export interface TxnOperation {
   readonly protocol: number;
   /** See `TxnRequest.writers`. */
   readonly writers?: readonly number[] | undefined;
+  /** Whether the operation runs again by itself if it is aborted. */
+  readonly isBatched?: boolean;
 }
 
 export class OperationRun implements OperationEffects {
@@ -70,6 +72,7 @@ export class OperationRun implements OperationEffects {
   #usesUpToken = true;
   #isAtomic = false;
   #isScripted = false;
+  #isBatched = false;
   #failure: AtomicFailure | null = null;
   /** In a transaction, the number of commands that have started. */
   #steps = 0;
@@ -100,7 +103,8 @@ export class OperationRun implements OperationEffects {
   }
 
   /** Returns the reply. If the operation is aborted, it has no effects and the reply is invalid. */
-  *run({ bytes, protocol, writers = [] }: TxnOperation): Pausable<Uint8Array> {
+  *run({ bytes, protocol, writers = [], isBatched = false }: TxnOperation): Pausable<Uint8Array> {
+    this.#isBatched = isBatched;
     this.#writers = writers;
     this.#run.writer = writers[0] ?? 0;
     this.#reply.reset(protocol);
@@ -245,6 +249,8 @@ export class OperationRun implements OperationEffects {
     const script = yield* this.#scripts.run(this.#run, this, call, followsWrite, reply);
     this.scripts.push(script);
     if (typeof script.abortReason === "string") this.abortError = script.abortReason;
+    // The node that lacks memory or disk space may have none of this script's keys.
+    if (script.hasRejectedWrite && this.#isBatched) this.abortError ??= SCRIPT_STOPPED;
     const error = this.isAborted ? null : takeError(reply, from);
     if (error === null) return;
     // Like a rejected command, a rejected script does not use up its idempotency token.
