@@ -1,6 +1,6 @@
 // Tests the limits of the disk engine. `maxmemory` is enforced without rejecting writes or evicting
 // keys, whereas `maxdisk` rejects or evicts.
-import { afterEach, expect, test } from "vitest";
+import { afterEach, expect, test, vi } from "vitest";
 import { changeLimits } from "../../src/base/limits/limits.ts";
 import type { KvorumNode } from "../../src/cluster/node.ts";
 import { WorkloadConnection } from "../workloads/connection.ts";
@@ -95,6 +95,25 @@ test("small keys stay within the limit when they are written, read and replayed"
   // Replay may exceed the limit by the memory that one log entry needs.
   expect(await peakUntil(site, () => site.fleet.leader !== null)).toBeLessThan(1.5 * LIMIT_BYTES);
   expect(await site.sendTo(machine, "DBSIZE")).toBe(`${KEYS}`);
+});
+
+test("reads of uncached collections stay within the limit, and leave hot ones cached", async () => {
+  const [hashes, hot, reads] = [2_000, 20, 4_000];
+  const site = await siteOf(1);
+  const fields = Array.from({ length: 50 }, (_, at) => [`field${at}`, VALUE]).flat();
+  await load(site, hashes, (at) => ["HSET", keyOf(at), ...fields], 5);
+  await site.advance(3_000);
+  const { residency } = nodeOf(site.fleet.leader!).system.replica.keyspace.store;
+  const loads = vi.spyOn(residency!, "loadValue");
+  const readOf = (at: number): string[] => {
+    const key = at % 2 === 0 ? (at / 2) % hot : (at >> 1) % hashes;
+    return ["HGET", keyOf(key), "field7"];
+  };
+  const { replies, peakBytes } = await load(site, reads, readOf, 1);
+  expect([...replies]).toEqual([VALUE]);
+  expect.soft(peakBytes).toBeLessThan(1.1 * LIMIT_BYTES);
+  // Half of the reads are for the hot hashes.
+  expect(loads.mock.calls.length).toBeLessThan(0.55 * reads);
 });
 
 test("a follower with a slow disk stays within the limit and catches up", async () => {

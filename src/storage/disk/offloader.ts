@@ -121,6 +121,8 @@ export class Offloader {
     if (page !== null) writtenBytes += pages.bytes;
     await Promise.all([writeBatches(this.#residency.reader.log, batches), left, page]);
     if (merges.length > 0) writtenBytes += await this.#merge(merges, options);
+    // Until its tree is freed, an offloaded collection counts as cached, and more would have to go.
+    this.#store.nodes.freeSome(EXAMINED_RECORDS_MAX);
     return { freedBytes, writtenBytes };
   }
 
