@@ -1,6 +1,7 @@
 // Assembles a node and its server on the real platform, for the CLI and for embedded databases.
 import { DbError } from "../base/errors.ts";
 import { ClusterNode } from "../cluster/cluster-node.ts";
+import { checkCacheSize } from "../cluster/maintenance/value-cache.ts";
 import {
   defaultNodeOptions,
   type NodeOptions,
@@ -93,6 +94,7 @@ export async function openCluster(
   // Some writes need it, and a replica that cannot apply an entry has to stop.
   if (!("WebAssembly" in globalThis))
     throw new DbError("BAD_OPTION", "Kvorum needs WebAssembly: start Node.js without --jitless");
+  if (engine === "disk") checkCacheSize(config.maxMemoryBytes);
   if (sync === "always" && platform.disk instanceof NodeDisk) platform.disk.requireFullSync();
   const own = {
     directory,

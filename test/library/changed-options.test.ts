@@ -31,6 +31,16 @@ test("a changed maxMemory replaces a stored limit, and an unchanged one does not
   expect(await limitWith({ maxMemory: 0 })).toEqual(["maxmemory", "0"]);
 });
 
+test("the disk engine rejects a maxMemory without space for data, and accepts more", async () => {
+  const data = lab.freshDirectory("small-cache");
+  await expect(open(data, { engine: "disk", maxMemory: "256kb" })).rejects.toMatchObject({
+    code: "BAD_CONFIG",
+    message: expect.stringMatching(/cache of 256.* KiB has no space for data.*Raise maxmemory/),
+  });
+  await using db = await open(data, { engine: "disk", maxMemory: "260kb" });
+  for (let key = 0; key < 10; key++) expect(await db.command("SET", `${key}`, "x")).toBe("OK");
+});
+
 test("a changed password replaces a stored one, and an unchanged one does not", async () => {
   const data = lab.freshDirectory("password");
   const acceptedWith = async (password: string): Promise<string[]> => {

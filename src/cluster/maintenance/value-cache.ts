@@ -2,6 +2,8 @@
 // offloads data that was not used recently to the value log, and makes loads wait while the cache
 // is full. See decision 0044.
 import { limits } from "../../base/limits/limits.ts";
+import { DbError } from "../../base/errors.ts";
+import { bytesText } from "../../base/sizes.ts";
 import { injectedBugs } from "../../base/injected-bugs.ts";
 import type { Offloader } from "../../storage/disk/offloader.ts";
 import type { CachedValue, CacheLimit } from "../../storage/disk/cache-limit.ts";
@@ -45,6 +47,19 @@ const BUSY_FRACTION = 1 / 4;
 const BUSY_CHECK_MS = 1_000;
 /** The cache is overfull if it exceeds its limit by this fraction of what one write may need. */
 const OVERFULL_FRACTION = 1 / 8;
+
+/** The memory of a shard's arrays with an entry for each slot, once it has a key. */
+const SLOT_TABLE_BYTES = 256 * 1024;
+
+/** @throws DbError `BAD_CONFIG` if a `maxmemory` is set that leaves no space for any data. */
+export function checkCacheSize(maxMemoryBytes: number): void {
+  if (maxMemoryBytes === 0 || maxMemoryBytes > SLOT_TABLE_BYTES) return;
+  throw new DbError(
+    "BAD_CONFIG",
+    `a cache of ${bytesText(maxMemoryBytes)} has no space for data, because the disk engine ` +
+      `must keep ${bytesText(SLOT_TABLE_BYTES)} of tables in memory. Raise maxmemory, or remove it`,
+  );
+}
 
 /** The progress of offloading one shard since the cache exceeded its limit. */
 interface OffloadProgress {
