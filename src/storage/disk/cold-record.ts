@@ -1,11 +1,12 @@
 // Creates the record of a key whose value is only in the value log.
+import { copyBytes } from "../../base/bytes.ts";
 import { locationFlagsOf } from "../collections/tree-roots.ts";
 import type { Ref } from "../keyspace.ts";
 import { allocateRecord, type Arena } from "../records/arena.ts";
 import { TYPE_COLD, WORD_VERSION_HIGH, WORD_VERSION_LOW } from "../records/record.ts";
 import type { StoredDatabase } from "../tables/database.ts";
 import { setLocation } from "./value-log-usage.ts";
-import { keyOf, type ValueLocation } from "./value-log.ts";
+import type { ValueLocation } from "./value-log.ts";
 
 /**
  * Returns a cold record in `target` with the key, version and expiration time of a record in
@@ -24,7 +25,16 @@ export function createColdRecord(
   copyVersion(source, ref, target, made);
   setLocation(target, made, location, locationFlagsOf(source, ref));
   target.logUsage.add(target, made);
-  target.bytes[made >>> 16]!.set(keyOf(source, ref), target.keyOffset(made));
+  const [from, to] = [ref >>> 16, made >>> 16];
+  copyBytes(
+    source.bytes[from]!,
+    source.views[from]!,
+    source.keyOffset(ref),
+    target.bytes[to]!,
+    target.views[to]!,
+    target.keyOffset(made),
+    keyLength,
+  );
   return made;
 }
 

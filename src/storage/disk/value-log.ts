@@ -216,7 +216,13 @@ export function keyOf(arena: Arena, ref: Ref): Buffer {
 
 /** Returns whether the entry at `at` has the same key as a record. */
 export function isEntryOf(arena: Arena, ref: Ref, bytes: Uint8Array, at: number): boolean {
-  return isEntryWith(keyOf(arena, ref), bytes, at);
+  const length = arena.keyLength(ref);
+  if (keyLengthOf(bytes, at) !== length) return false;
+  // Creating views for `equals` takes longer than comparing a typical key.
+  const [memory, keyAt] = [arena.bytes[ref >>> 16]!, arena.keyOffset(ref)];
+  for (let index = 0; index < length; index++)
+    if (memory[keyAt + index] !== bytes[at + ENTRY_HEAD_BYTES + index]) return false;
+  return true;
 }
 
 /** Returns whether the entry at `at` has this key. */
