@@ -107,6 +107,8 @@ export class ShardMaintenance {
   /** The start of the last snapshot, and that of the last successful one. */
   #startedMark: ReplayMark;
   #savedMark: ReplayMark;
+  /** The last check of whether the shard is quiet. */
+  #checkedMark: ReplayMark;
   /** Whether there is nothing to do until more entries are applied. */
   isIdle = false;
   #isCompacting = false;
@@ -151,7 +153,7 @@ export class ShardMaintenance {
     const { replica } = deps;
     this.#replica = replica;
     this.#replayCost = new ReplayCost(replica);
-    this.#startedMark = this.#savedMark = this.#replayCost.mark();
+    this.#startedMark = this.#savedMark = this.#checkedMark = this.#replayCost.mark();
     this.#logBytesAtSnapshot = this.#savedLogBytes = -startupLogBytes;
     this.#savedDataBytes = replica.keyspace.stats().liveBytes;
     this.#savedIndex = deps.snapshots.index;
@@ -294,17 +296,22 @@ export class ShardMaintenance {
     // snapshots would copy data that is about to be deleted.
     const isQuiet =
       appendedBytes - this.#checkedBytes < QUIET_BYTES && count === this.#checkedSlots;
+    // A short write to uncached data replaces much more than it logs. Collecting that garbage as
+    // thoroughly as on an idle shard would cost several times as much as the writes.
+    const hasSpareTime = isQuiet && this.#replayCost.bytesSince(this.#checkedMark) < QUIET_BYTES;
+    this.#checkedMark = this.#replayCost.mark();
     this.#checkedSlots = count;
     this.#checkedMs = nowMs;
     this.#checkedBytes = appendedBytes;
     if (this.#replica.options.shard === SYSTEM_SHARD) this.#releaseProcessMemory();
-    this.#replica.keyspace.isIdle = isQuiet;
+    this.#replica.keyspace.isIdle = hasSpareTime;
     this.#scheduleCompaction();
     if (!isQuiet) return;
     if (this.#mustFreeSpace) {
       if (diskSpace.makeSpaceForSnapshots()) this.saveInBackground();
       return;
     }
+    if (!hasSpareTime) return;
     const bytes = appendedBytes - this.#logBytesAtSnapshot;
     if (bytes <= this.#quietBytes) {
       this.isIdle = !this.#isCompacting && !this.#isPostponed && !snapshots.saving;

@@ -76,6 +76,29 @@ test("offloads in large batches under a steady write load", async () => {
   expect(Math.min(...requested)).toBeGreaterThan(cacheBytes / 128);
 });
 
+test("small writes to uncached values postpone idle garbage collection until they end", async () => {
+  const hashes = 2_000;
+  const cluster = new SimCluster(1);
+  await cluster.form(1, 1, { engine: "disk", cacheBytes: 512 * 1024 });
+  const { values, snapshots } = cluster.machine(1).node!.node.system;
+  const fields = Array.from({ length: 10 }, (_, at) => [`field${at}`, valueOf(at, 0)]).flat();
+  for (let key = 0; key < hashes; key++) await cluster.run(1, "HSET", `key${key}`, ...fields);
+  await cluster.world.advance(3_000);
+  const change = async (from: number, to: number): Promise<number> => {
+    for (let key = from; key < to; key++) {
+      await cluster.run(1, "HINCRBY", `key${key}`, "count", "1");
+      await cluster.world.advance(10);
+    }
+    return snapshots.view(0).count;
+  };
+  // The shard notices the load within two seconds.
+  const saved = await change(0, 200);
+  expect(await change(200, 600)).toBe(saved);
+  expect(values!.diskBytes).toBeGreaterThan(values!.usedBytes * 1.15);
+  await cluster.world.advance(10_000);
+  expect(values!.diskBytes).toBeLessThan(values!.usedBytes * 1.12);
+});
+
 /** Flips a bit in the middle of each value in the files of a stopped node. */
 function corruptValues(cluster: SimCluster, number: number): void {
   const { storage } = cluster.world.host(`n${number}`);
