@@ -14,6 +14,7 @@ import {
   loadBatches,
   loadKeys,
   SET,
+  VALUE_BYTES,
 } from "./commands.ts";
 
 const CACHE_MB = 32;
@@ -91,10 +92,36 @@ const COLLECTION_WRITES: Record<string, (key: number, at: number) => string[]> =
   zset: (key, at) => ["ZADD", "zset", `${at}`, elementOf(key)],
 };
 
+/** Hashes of about 5 KB, which are read and written as a whole. They fill the cache four times. */
+const HASHES = 24_000;
+const FIELDS = Array.from({ length: 50 }, (_, at) => `field:${at}`);
+const fieldOf = (at: number): string => FIELDS[at % FIELDS.length]!;
+const loadHashes: Fixture["load"] = ({ port }, run) =>
+  loadBatches(port, run.scaled(HASHES), (keys) =>
+    keys.map((key) => [
+      "HSET",
+      keyOf(key),
+      ...FIELDS.flatMap((field, at) => [field, valueOf(VALUE_BYTES, key + at)]),
+    ]),
+  );
+const HGET: CommandLoad = {
+  keys: HASHES,
+  bulkBytes: VALUE_BYTES,
+  operation: (key, at) => [["HGET", keyOf(key), fieldOf(at)]],
+};
+const HSET: CommandLoad = {
+  keys: HASHES,
+  operation: (key, at) => [["HSET", keyOf(key), fieldOf(at), valueOf(VALUE_BYTES, at)]],
+};
+
 export const uncachedScenarios: readonly Scenario[] = [
   ...commands(records("no"), [
     ["uncached-get", "`GET`, uniform keys", { ...GET, keys: RECORDS, bulkBytes: RECORD_BYTES }],
     ["uncached-set", "`SET`, uniform keys", { keys: RECORDS, operation: ycsb(1).operation }],
+  ]),
+  ...commands(onDisk({ fsync: "no", load: loadHashes }), [
+    ["uncached-hget", "`HGET` in hashes of 5 KB", HGET],
+    ["uncached-hset", "`HSET` in hashes of 5 KB", HSET],
   ]),
   ...Object.entries(COLLECTION_WRITES).flatMap(([type, write]) => {
     const load: Fixture["load"] = ({ port }, run) =>
