@@ -76,7 +76,7 @@ test("offloads in large batches under a steady write load", async () => {
   expect(Math.min(...requested)).toBeGreaterThan(cacheBytes / 128);
 });
 
-test("small writes to uncached values postpone idle garbage collection until they end", async () => {
+test("short writes to uncached values postpone idle garbage collection", async () => {
   const hashes = 2_000;
   const cluster = new SimCluster(1);
   await cluster.form(1, 1, { engine: "disk", cacheBytes: 512 * 1024 });
