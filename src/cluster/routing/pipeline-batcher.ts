@@ -2,6 +2,7 @@
 // trips between nodes, which a batch shares. See docs/internals/routing.md and decision 0047.
 import { failpoints } from "../../base/failpoints.ts";
 import { limits } from "../../base/limits/limits.ts";
+import type { Scheduler } from "../../platform/clock.ts";
 import type { ReplyTarget } from "../../replica/reply-target.ts";
 import type { CrossShardPipeline } from "./session-queue.ts";
 import type { PipelineKind, QueuedOperation } from "./queued-operation.ts";
@@ -13,6 +14,9 @@ const PIPELINE_BATCH_COMMANDS_MAX = 1024;
 const PIPELINE_BATCH_BYTES_MAX = 256 * 1024;
 /** A pipeline that has waited this long for those of other connections is sent concurrently. */
 const PIPELINE_BATCH_WAIT_MS_MAX = 250;
+/** The next batch waits for answered connections for this share of the last one's time. */
+const RETURN_WAIT_SHARE = 1 / 3;
+const RETURN_WAIT_MS_MAX = 10;
 /** If more than this many operations remain for each one that has run, they are not resent. */
 const REMAINDER_FACTOR_MAX = 16;
 
@@ -24,6 +28,7 @@ type Unexecuted = (Operations | Promise<Operations>)[];
 export interface PipelineHost {
   /** Returns the monotonic time in milliseconds. */
   now(): number;
+  readonly scheduler: Pick<Scheduler, "after">;
   ownerOf(slot: number): number;
   /** Returns how many reads of each pipeline it has answered, or null if a shard is unavailable. */
   read(pipelines: readonly CrossShardPipeline[]): Promise<number[] | null>;
@@ -39,13 +44,15 @@ interface PipelineBatch {
   count: number;
   weight: number;
   slots: number;
+  /** Once it has ended, the number of pipelines that the next batch waits for. */
+  awaited?: number;
 }
 
 export class PipelineBatcher {
   readonly #host: PipelineHost;
   /** The batches that are being collected, keyed by kind, RESP version and set of shards. */
   readonly #collecting = new Map<string, PipelineBatch>();
-  /** The latest batch of writes while it is in flight, keyed like `#collecting`. */
+  /** The latest batch of writes until the next may follow, keyed like `#collecting`. */
   readonly #writesInFlight = new Map<string, PipelineBatch>();
   /** The time at which an operation of each connection last had to run alone. */
   readonly #exceededMs = new WeakMap<ReplyTarget, number>();
@@ -76,6 +83,9 @@ export class PipelineBatcher {
     batch.count += operations.length;
     batch.weight += weight;
     batch.slots += slots;
+    const previous = this.#writesInFlight.get(name);
+    if (batch.pipelines.length === previous?.awaited)
+      void Promise.resolve().then(() => this.#sendNext(name, previous));
     return new Promise((resolve) => batch.ends.push(resolve));
   }
 
@@ -143,12 +153,21 @@ export class PipelineBatcher {
   async #write(name: string, batch: PipelineBatch): Promise<Unexecuted> {
     this.#writesInFlight.set(name, batch);
     const pipelines = batch.pipelines.map(({ operations }) => operations);
+    const startMs = this.#host.now();
     const unexecuted = await this.#runTogether(pipelines, "writes");
-    if (this.#writesInFlight.get(name) === batch) {
-      this.#writesInFlight.delete(name);
-      this.#send(name);
-    }
+    // The answered connections usually send more before the locks are released. Without them,
+    // the connections would alternate between two batches of half the size.
+    batch.awaited = pipelines.length + (this.#collecting.get(name)?.pipelines.length ?? 0);
+    const waitMs = Math.min((this.#host.now() - startMs) * RETURN_WAIT_SHARE, RETURN_WAIT_MS_MAX);
+    if (batch.awaited === 1) this.#sendNext(name, batch);
+    else this.#host.scheduler.after(waitMs, () => this.#sendNext(name, batch));
     return unexecuted;
+  }
+
+  #sendNext(name: string, previous: PipelineBatch): void {
+    if (this.#writesInFlight.get(name) !== previous) return;
+    this.#writesInFlight.delete(name);
+    this.#send(name);
   }
 
   async #runSeparately(operations: Operations, kind: PipelineKind): Promise<Operations> {

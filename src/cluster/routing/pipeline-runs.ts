@@ -72,8 +72,12 @@ export async function readPipelines(
   if (all === null) return null;
   return all.map((replies, index) => {
     const { operations } = pipelines[index]!;
-    for (let at = 0; at < replies.length; at++)
-      operations[at]!.target.rawReply(operations[at]!.sequence, replies[at]!, true);
+    for (let at = 0; at < replies.length; at++) {
+      const { target, sequence } = operations[at]!;
+      const { divided, usec = 0 } = plans[index]![at]!;
+      target.rawReply(sequence, replies[at]!, true);
+      if (divided !== undefined) target.onTimed?.(divided.command, usec, divided.args, 0);
+    }
     return replies.length;
   });
 }

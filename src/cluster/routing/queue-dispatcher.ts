@@ -45,6 +45,7 @@ export class QueueDispatcher implements SessionQueuesHost {
     this.frame = frame;
     this.pipelines = new PipelineBatcher({
       now: () => deps.environment.clock.monotonicMs(),
+      scheduler: deps.environment.scheduler,
       ownerOf: (slot) => map.ownerOf(slot),
       read: (pipelines) => readPipelines(transactions, map, pipelines),
       runTogether: async (operations, kind) => {

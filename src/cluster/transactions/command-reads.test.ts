@@ -31,7 +31,7 @@ function setUp(workMax: number) {
     },
     read: () => Promise.resolve(null),
   };
-  const clock = { wallMs: () => timeMs };
+  const clock = { wallMs: () => timeMs, monotonicMs: () => 0 };
   const reads = new CommandReads(port, { empty, clock, workMax, semantics: LATEST_SEMANTICS });
   return { tester, port, reads };
 }

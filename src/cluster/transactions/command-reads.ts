@@ -19,7 +19,7 @@ import { bytesOf, type LogPort } from "./log-port.ts";
 /** What these reads need from the node. */
 export interface CommandReadsHost extends Omit<PinnedValues, "timeMs"> {
   readonly empty: EmptyShard;
-  readonly clock: Pick<Clock, "wallMs">;
+  readonly clock: Pick<Clock, "wallMs" | "monotonicMs">;
 }
 
 /** Reads of one connection, which must all see the data of one instant. */
@@ -66,7 +66,8 @@ export class CommandReads {
     const checks = Array.from(requestsOf(doubtful), ([id, steps]) =>
       this.#check(steps, points.get(id)!),
     );
-    return (await Promise.all(checks)).includes(false) ? null : pipelines.map(repliesOf);
+    if ((await Promise.all(checks)).includes(false)) return null;
+    return pipelines.map((reads) => repliesOf(reads, this.#host.clock));
   }
 
   /** Runs the steps of one request, and returns their read point. */
@@ -113,10 +114,12 @@ function isValid({ steps }: PlannedRead): boolean {
   return steps.every((step) => step.isValid) || injectedBugs.pipelineReadsNotValidated;
 }
 
-function repliesOf(reads: Pipeline): Uint8Array[] {
+function repliesOf(reads: Pipeline, clock: CommandReadsHost["clock"]): Uint8Array[] {
   const replies: Uint8Array[] = [];
   for (const read of reads) {
+    const startMs = read.divided && clock.monotonicMs();
     const reply = isValid(read) ? read.reply() : null;
+    if (startMs !== undefined) read.usec = (clock.monotonicMs() - startMs) * 1000;
     if (reply === null) break;
     replies.push(reply);
   }

@@ -87,7 +87,7 @@ export class CrossShardReader {
     }
     const divided = map && this.#commandReads.divide(read, map);
     const reply = divided ? (await this.#commandReads.run([[divided]], true))?.[0]![0] : undefined;
-    if (reply !== undefined) return { outcome: "done", reply, usec: 0 };
+    if (reply !== undefined) return { outcome: "done", reply, usec: divided!.usec };
     for (let attempt = 0; attempt < ATTEMPTS_MAX; attempt++) {
       const fetches = groups.map(({ shard, keys }) => this.#fetch(shard, keys, read));
       const found = (await Promise.all(fetches)).filter((keys) => keys !== null);

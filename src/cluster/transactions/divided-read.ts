@@ -33,6 +33,10 @@ export interface ReadStep {
 /** A read as the steps that it needs. */
 export interface PlannedRead {
   readonly steps: readonly ReadStep[];
+  /** For a divided read, the client's command. No shard sees it, so none can time it. */
+  readonly divided?: ClientCall;
+  /** The time that it took to combine the replies. */
+  usec?: number;
   /** Returns the reply once the steps have theirs, or null if the read needs another method. */
   reply(): Uint8Array | null;
 }
@@ -42,12 +46,13 @@ export class DividedRead implements ShardedData, PlannedRead {
   readonly pinned: PinnedValues;
   readonly hashSeed: readonly [number, number];
   readonly steps: ReadStep[] = [];
+  readonly divided: ClientCall;
+  usec = 0;
   work = 0;
   /** False if the read needs another method. */
   isPossible = true;
   readonly #empty: EmptyShard;
   readonly #map: SlotOwners;
-  readonly #read: ClientCall;
   /** The number of replies that the second run has used, or null during the first. */
   #used: number | null = null;
   /** Replaces the second run of a command such as `MGET`. */
@@ -56,7 +61,7 @@ export class DividedRead implements ShardedData, PlannedRead {
   constructor(empty: EmptyShard, map: SlotOwners, pinned: PinnedValues, read: ClientCall) {
     this.#empty = empty;
     this.#map = map;
-    this.#read = read;
+    this.divided = read;
     this.hashSeed = empty.hashSeed;
     this.pinned = pinned;
     if (read.command.crossShard === "listsValues") this.#divideByKey();
@@ -64,7 +69,7 @@ export class DividedRead implements ShardedData, PlannedRead {
   }
 
   #divideByKey(): void {
-    const keys = new KeyList(new CommandRun(this, this.#read));
+    const keys = new KeyList(new CommandRun(this, this.divided));
     const groups = keys.byShard();
     for (const group of groups) {
       const call = keys.callOf(group);
@@ -84,8 +89,8 @@ export class DividedRead implements ShardedData, PlannedRead {
   }
 
   #run(): Uint8Array {
-    const { command, args, protocol } = this.#read;
-    if (command.id !== CommandId.exec) return runCommand(this, this.#read);
+    const { command, args, protocol } = this.divided;
+    if (command.id !== CommandId.exec) return runCommand(this, this.divided);
     this.isPossible &&= args.length(1) === 0;
     const replies: Uint8Array[] = [Buffer.from(`*${args.count - FIRST_STEP}\r\n`)];
     for (let index = FIRST_STEP; index < args.count && this.isPossible; index++)

@@ -40,7 +40,7 @@ export function encodeCall({ command, args, database, protocol }: ClientCall): U
 
 /** Decodes an operation. The arguments point into its bytes. */
 export function decodeCall(bytes: Uint8Array, protocol: number): ClientCall {
-  const [view, args] = [viewOf(bytes), new Args(8)];
+  const [view, args] = [viewOf(bytes), new Args(16)];
   decodeOperation(bytes, view, 0, args);
   const command = appliedCommands.byId(operationCommandId(view, 0))!;
   return { command, args, database: operationDatabase(bytes, 0), protocol };
