@@ -16,6 +16,7 @@ import {
   P50,
   P99,
   ratiosOf,
+  readResults,
   type Results,
   type Samples,
   SECONDS,
@@ -24,6 +25,7 @@ import {
 import { formatFigure, formatInterval, formatRatio } from "./text.ts";
 
 const PAGES = ["README.md", "docs/reference/benchmarks.md"];
+const SHARDED_RESULTS = join(repository, "bench", "sharded-results.json");
 const BLOCK = /(<!-- bench: ([\w-]+) -->\n)[^]*?(<!-- \/bench -->)/g;
 /** The groups that have a chart. */
 const CHARTS = {
@@ -141,8 +143,23 @@ function workersTable(rows: readonly Row[]): string {
   ]);
 }
 
-function environmentOf(results: Results): string {
-  const all = rowsOf(results).map(({ name }) => results.scenarios[name]!);
+/** These scenarios have their own result file, because they need no peers. */
+function shardedText(): string {
+  const results = readResults(SHARDED_RESULTS);
+  const [one, three] = [`${CURRENT}, 1 shard`, `${CURRENT}, 3 shards`];
+  const factor = (samples: Samples, figure: string): string =>
+    formatRatio(ratiosOf(samples, figure, one, three));
+  const text = table(rowsOf(results, "sharded"), [
+    ["Per second", (samples) => formatFigure(samples[three]![THROUGHPUT])],
+    ["× one shard", (samples) => factor(samples, THROUGHPUT)],
+    ["CPU time in µs", (samples) => formatFigure(samples[three]![CPU_TIME])],
+    ["CPU time, × one shard", (samples) => factor(samples, CPU_TIME)],
+  ]);
+  return `${text}\n\n${environmentOf(results, "sharded")}`;
+}
+
+function environmentOf(results: Results, ...names: string[]): string {
+  const all = rowsOf(results, ...names).map(({ name }) => results.scenarios[name]!);
   const list = (field: keyof Origin): string =>
     [...new Set(all.map((each) => each[field]))].join(", ");
   const facts = Object.entries(results.environment).map((pair) => pair.join(" "));
@@ -212,6 +229,7 @@ function blocksOf(results: Results): Record<string, string> {
       "Busiest node's CPU time, × control",
       (samples) => formatInterval(ratiosOf(samples, BUSIEST, "control")),
     ]),
+    sharded: shardedText(),
     failover: figureTable(rowsOf(results, "failover")),
     workers: workersTable(rowsOf(results, "workers")),
     cold: coldTable(results),

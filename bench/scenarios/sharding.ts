@@ -123,7 +123,7 @@ const PIPELINED: readonly (readonly [name: string, title: string, Commands])[] =
 /** Ordinary clients send pipelines to one node, which is a follower if there is one shard. */
 export const pipelinedScenarios: readonly Scenario[] = commands(
   {
-    fixture: { ...context.fixture, fsync: "no", load: loadKeys },
+    fixture: { ...context.fixture, fsync: "no", load: loadKeys, warmUpRounds: 3_000 },
     turnMs: 200,
     warmUpOperations: 30_000,
   },

@@ -26,6 +26,8 @@ const BUDGETS = {
   SET: [380, 329, 10_500, 1, 2, 1, 0],
   HSET: [440, 369, 10_500, 1, 2, 1, 0],
   EVALSHA: [870, 567, 17_500, 1, 2, 1, 0],
+  "MGET across shards": [1_410, 424, 43_000, 1, 1, 3, 0],
+  "MSET across shards": [5_520, 875, 120_000, 1, 4, 4, 0],
   "SET, leader": [640, 424, 18_500, 3.1, 4.1, 2.3, 2],
   "SET, follower": [268, 229, 9_300, 1.1, 2.1, 1.2, 1],
 };
@@ -61,10 +63,13 @@ let lab: Lab;
 const table: Record<string, Record<string, number>> = {};
 
 /** Starts a cluster with one key. Returns its nodes with the leader first, and a client of that. */
-async function start(nodes: number): Promise<[ProcessCluster["nodes"], RespConnection]> {
+async function start(
+  nodes: number,
+  shards = 1,
+): Promise<[ProcessCluster["nodes"], RespConnection]> {
   const cluster = await ProcessCluster.start(lab, {
     nodes,
-    shards: 1,
+    shards,
     nodeOptions: METER_OPTIONS,
     // The default number of threads depends on the machine.
     flags: ["--io-threads", "0", "--engine", "memory"],
@@ -131,6 +136,21 @@ describe.skipIf(!existsSync("/proc/self/io"))("the work for a lone command", () 
     const { text: sha } = await client.call("SCRIPT", "LOAD", SCRIPT);
     const [work] = await measureWork(nodes, sender(client, "OK", "EVALSHA", sha, "1", "key"));
     expect(faultsOf("EVALSHA", work!)).toEqual([]);
+  });
+
+  test("MGET and MSET across three shards", async () => {
+    const [nodes, client] = await start(1, 3);
+    const keys = ["{a}key", "{b}key", "{c}key"];
+    const write = sender(client, "OK", "MSET", ...keys.flatMap((key) => [key, VALUE]));
+    const [written] = await measureWork(nodes, write);
+    const [read] = await measureWork(nodes, async () =>
+      expect(await client.request("MGET", ...keys)).toEqual([VALUE, VALUE, VALUE]),
+    );
+    const faults = [
+      faultsOf("MSET across shards", written!),
+      faultsOf("MGET across shards", read!),
+    ];
+    expect(faults.flat()).toEqual([]);
   });
 
   test("SET on three nodes", async () => {
