@@ -125,7 +125,7 @@ export const pipelinedScenarios: readonly Scenario[] = commands(
   {
     fixture: { ...context.fixture, fsync: "no", load: loadKeys, warmUpRounds: 3_000 },
     turnMs: 200,
-    warmUpOperations: 30_000,
+    warmUpOperations: 200_000,
   },
   [HOT_KEYS, KEYS].flatMap((keys) =>
     PIPELINED.map(([name, title, commandsOf]) => {
