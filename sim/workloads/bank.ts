@@ -80,7 +80,14 @@ export class BankWorkload implements Workload {
     if (random.chance(0.5)) {
       const onward = random.chance(0.3) ? this.#accounts : [];
       const pairs = [[from, to], ...onward.map((account) => [to, account])];
-      const scripts = pairs.map((pair) => ["EVAL", TRANSFER, "2", ...pair, `${amount}`]);
+      const scripts = pairs.map(([one, other]) => [
+        "EVAL",
+        TRANSFER,
+        "2",
+        one!,
+        other!,
+        `${amount}`,
+      ]);
       if (!allSucceeded(await client.send(...scripts))) client.disconnect();
       return scripts.length;
     }
