@@ -94,7 +94,7 @@ export async function openCluster(
   // Some writes need it, and a replica that cannot apply an entry has to stop.
   if (!("WebAssembly" in globalThis))
     throw new DbError("BAD_OPTION", "Kvorum needs WebAssembly: start Node.js without --jitless");
-  if (engine === "disk") checkCacheSize(config.maxMemoryBytes);
+  await checkCacheSize(platform.disk, directory, engine, config.maxMemoryBytes);
   if (sync === "always" && platform.disk instanceof NodeDisk) platform.disk.requireFullSync();
   const own = {
     directory,

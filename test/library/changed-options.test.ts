@@ -41,6 +41,14 @@ test("the disk engine rejects a maxMemory without space for data, and accepts mo
   for (let key = 0; key < 10; key++) expect(await db.command("SET", `${key}`, "x")).toBe("OK");
 });
 
+test("a tiny maxMemory is rejected only if the directory selects the disk engine", async () => {
+  const data = lab.freshDirectory("stored-engine");
+  await runIn(data, { engine: "disk" }, "PING");
+  await expect(open(data, { maxMemory: "256kb" })).rejects.toMatchObject({ code: "BAD_CONFIG" });
+  const missing = `${lab.freshDirectory("new-engine")}/missing`;
+  expect(await runIn(missing, { maxMemory: "256kb" }, "PING")).toBe("PONG");
+});
+
 test("a changed password replaces a stored one, and an unchanged one does not", async () => {
   const data = lab.freshDirectory("password");
   const acceptedWith = async (password: string): Promise<string[]> => {

@@ -5,6 +5,8 @@ import { limits } from "../../base/limits/limits.ts";
 import { DbError } from "../../base/errors.ts";
 import { bytesText } from "../../base/sizes.ts";
 import { injectedBugs } from "../../base/injected-bugs.ts";
+import type { Disk } from "../../platform/disk.ts";
+import { loadStoredIdentity } from "../data-dir/identity.ts";
 import type { Offloader } from "../../storage/disk/offloader.ts";
 import type { CachedValue, CacheLimit } from "../../storage/disk/cache-limit.ts";
 import { yieldToLoop } from "../../platform/clock.ts";
@@ -51,9 +53,18 @@ const OVERFULL_FRACTION = 1 / 8;
 /** The memory of a shard's arrays with an entry for each slot, once it has a key. */
 const SLOT_TABLE_BYTES = 256 * 1024;
 
-/** @throws DbError `BAD_CONFIG` if a `maxmemory` is set that leaves no space for any data. */
-export function checkCacheSize(maxMemoryBytes: number): void {
+/**
+ * @param engine If it is null, the data directory determines it.
+ * @throws DbError `BAD_CONFIG` if a `maxmemory` is set that leaves no space for any data.
+ */
+export async function checkCacheSize(
+  disk: Disk,
+  directory: string,
+  engine: string | null,
+  maxMemoryBytes: number,
+): Promise<void> {
   if (maxMemoryBytes === 0 || maxMemoryBytes > SLOT_TABLE_BYTES) return;
+  if ((engine ?? (await loadStoredIdentity(disk, directory))?.engine) !== "disk") return;
   throw new DbError(
     "BAD_CONFIG",
     `a cache of ${bytesText(maxMemoryBytes)} has no space for data, because the disk engine ` +
