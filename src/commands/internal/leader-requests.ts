@@ -138,7 +138,7 @@ export interface TxnRequest {
   readonly logsCommands?: boolean;
   /**
    * The session that must get no invalidations for the operation's writes (`NOLOOP`). A pipeline
-   * has a session or 0 for each command. Requires `logsCommands`.
+   * from a node of 0.6.0 has a session or 0 for each command. Requires `logsCommands`.
    */
   readonly writers?: readonly number[] | undefined;
   /** The client's session, for the coordinator's slow log. */
