@@ -119,6 +119,21 @@ describe.skipIf(lacksBrowser)("the Keys page", () => {
       await keys.row("山田").waitFor();
     });
 
+    test("a click after a key press is not part of a double click", async () => {
+      await db.command("HSET", "h", "a", "stored");
+      await keys.open("key=h");
+      // An event has the time of its creation, so these two are within a double click.
+      await page.evaluate(`clicks = [1, 2].map(() =>
+        new MouseEvent("click", { bubbles: true, cancelable: true, detail: 1 }))`);
+      for (const text of ["first", "second"]) {
+        await keys.button("Edit").evaluate((button) => button.dispatchEvent(clicks.shift()));
+        await keys.field("Value").fill(text);
+        await page.keyboard.press("Enter");
+        await keys.row(text).waitFor();
+      }
+      expect(await db.command("HGET", "h", "a")).toBe("second");
+    });
+
     test.for([120, 250])("a double click of %i ms removes one element", async (gapMs) => {
       await db.command("RPUSH", "l", "first", "second", "third");
       await keys.open("key=l");

@@ -44,10 +44,12 @@ addEventListener(
   { capture: true },
 );
 
-// A key that is held down would otherwise open a confirmation and also accept it.
 addEventListener(
   "keydown",
   (event) => {
+    // A key press ends a double click.
+    lastClick = actingClick = null;
+    // A key that is held down would otherwise open a confirmation and also accept it.
     const isText = event.target instanceof HTMLTextAreaElement;
     if (event.repeat && event.key === "Enter" && !isText) event.preventDefault();
   },
