@@ -26,8 +26,8 @@ const BUDGETS = {
   SET: [380, 329, 10_500, 1, 2, 1, 0],
   HSET: [440, 369, 10_500, 1, 2, 1, 0],
   EVALSHA: [870, 567, 17_500, 1, 2, 1, 0],
-  "MGET across shards": [1_410, 424, 43_000, 1, 1, 3, 0],
-  "MSET across shards": [5_520, 875, 120_000, 1, 4, 4, 0],
+  "MGET across shards": [1_440, 431, 57_500, 1, 1, 3, 0],
+  "MSET across shards": [5_560, 886, 176_000, 1, 4, 4, 0],
   "SET, leader": [640, 424, 18_500, 3.1, 4.1, 2.3, 2],
   "SET, follower": [268, 229, 9_300, 1.1, 2.1, 1.2, 1],
 };
@@ -50,6 +50,8 @@ function toleranceOf(row: Row, column: keyof Counts, budget: number): number {
   }[column];
 }
 
+/** Once per second, the balancer examines all slots, which costs as much as 100 commands. */
+const NO_BALANCER = ["--balance", "off"];
 const VALUE = "v".repeat(100);
 const SCRIPT = "return redis.call('SET', KEYS[1], redis.call('GET', KEYS[1]))";
 /**
@@ -72,7 +74,7 @@ async function start(
     shards,
     nodeOptions: METER_OPTIONS,
     // The default number of threads depends on the machine.
-    flags: ["--io-threads", "0", "--engine", "memory"],
+    flags: ["--io-threads", "0", "--engine", "memory", ...(shards > 1 ? NO_BALANCER : [])],
   });
   const leader = await cluster.leader();
   const client = await cluster.connect(leader);
@@ -142,7 +144,7 @@ describe.skipIf(!existsSync("/proc/self/io"))("the work for a lone command", () 
     const [nodes, client] = await start(1, 3);
     const keys = ["{a}key", "{b}key", "{c}key"];
     const write = sender(client, "OK", "MSET", ...keys.flatMap((key) => [key, VALUE]));
-    const [written] = await measureWork(nodes, write);
+    const [written] = await measureWork(nodes, write, 40);
     const [read] = await measureWork(nodes, async () =>
       expect(await client.request("MGET", ...keys)).toEqual([VALUE, VALUE, VALUE]),
     );

@@ -62,25 +62,26 @@ interface Window {
   readonly before: Counters & { ms: number };
   readonly after: Counters & { ms: number };
   readonly scripts: readonly Profiler.ScriptCoverage[];
+  readonly operations: number;
 }
 
 /** Ends a node's current window, and returns it. */
-async function takeWindow({ program, data }: KvorumServer): Promise<Window> {
+async function takeWindow({ program, data }: KvorumServer, operations: number): Promise<Window> {
   const file = `${data}.work`;
   program.signal("SIGWINCH");
   for (const endMs = performance.now() + PROBE_MS_MAX; !existsSync(file); await pause(POLL_MS)) {
     if (performance.now() > endMs) throw new TimeoutError(`no counts:\n${program.output}`);
   }
-  const window: Window = JSON.parse(readFileSync(file, "utf8"));
+  const window: Window = { ...JSON.parse(readFileSync(file, "utf8")), operations };
   rmSync(file);
   return window;
 }
 
 /** Whether many writes went to the thread pool, as they do after the disk has seemed slow. */
-function usesThreadPool({ scripts }: Window): boolean {
+function usesThreadPool({ scripts, operations }: Window): boolean {
   const functions = scripts.find(({ url }) => url === "node:fs")?.functions ?? [];
   const writes = functions.find(({ functionName }) => functionName === "write")?.ranges[0]!.count;
-  return (writes ?? 0) > WINDOW_OPERATIONS / 10;
+  return (writes ?? 0) > operations / 10;
 }
 
 /** Whether a garbage collection has hidden the allocations. */
@@ -116,7 +117,7 @@ function perOperation(
 ): number {
   const msOf = ({ before, after }: Window): number => after.ms - before.ms;
   const perMs = count(idle) / msOf(idle);
-  return median(busy.map((window) => count(window) - perMs * msOf(window))) / WINDOW_OPERATIONS;
+  return median(busy.map((window) => count(window) - perMs * msOf(window))) / busy[0]!.operations;
 }
 
 function functionsOf(idle: Window, busy: readonly Window[]): FunctionCalls[] {
@@ -151,7 +152,7 @@ function workOf(idle: Window, busy: readonly Window[]): Work {
   const own = functions.filter(({ module }) => !module.startsWith("node:"));
   // On a busy node, timers share these system calls with the commands, so nothing is subtracted.
   const growth = (name: keyof Counters): number =>
-    median(busy.map(({ before, after }) => after[name] - before[name])) / WINDOW_OPERATIONS;
+    median(busy.map(({ before, after }) => after[name] - before[name])) / busy[0]!.operations;
   const counts = {
     calls: callsOf(own),
     functions: own.length,
@@ -170,31 +171,37 @@ function workOf(idle: Window, busy: readonly Window[]): Work {
 async function sample(
   nodes: readonly KvorumServer[],
   count: number,
+  operations: number,
   work: () => Promise<void>,
 ): Promise<Window[][]> {
   const kept: Window[][] = [];
   for (let taken = 0; kept.length < count; taken++) {
     if (taken === WINDOWS_MAX) throw new TimeoutError("too few windows were undisturbed");
     await work();
-    const windows = await Promise.all(nodes.map(takeWindow));
+    const windows = await Promise.all(nodes.map((node) => takeWindow(node, operations)));
     if (!windows.some((each) => usesThreadPool(each) || hasCollected(each))) kept.push(windows);
   }
   return nodes.map((_, at) => kept.map((windows) => windows[at]!));
 }
 
-/** Repeats an operation, and returns the work of each node for one. */
+/**
+ * Repeats an operation, and returns the work of each node for one.
+ *
+ * @param operations The number in one window. They must allocate less than about 8 MB.
+ */
 export async function measureWork(
   nodes: readonly KvorumServer[],
   operation: () => Promise<void>,
+  operations = WINDOW_OPERATIONS,
 ): Promise<Work[]> {
   const repeat = async (): Promise<void> => {
-    for (let count = 0; count < WINDOW_OPERATIONS; count++) await operation();
+    for (let count = 0; count < operations; count++) await operation();
   };
   // The first window includes the start of the process.
   await repeat();
-  await Promise.all(nodes.map(takeWindow));
-  const busy = await sample(nodes, WINDOWS, repeat);
-  const idle = await sample(nodes, 1, () => pause(IDLE_MS));
+  await Promise.all(nodes.map((node) => takeWindow(node, operations)));
+  const busy = await sample(nodes, WINDOWS, operations, repeat);
+  const idle = await sample(nodes, 1, operations, () => pause(IDLE_MS));
   return nodes.map((_, at) => workOf(idle[at]![0]!, busy[at]!));
 }
 
