@@ -330,14 +330,17 @@ export class ValueLogGc {
   /**
    * Chooses as many files as there is space to copy. A round scans all leaves and rewrites each one
    * that refers to a value in those files, so a few large rounds cost less than many small ones.
+   * Images are simply copied, and a small round leaves the fuller files time to lose more of them.
    */
   #choose(candidates: readonly ValueFileUsage[]): ValueFileUsage[] {
     const scaleBytes = this.#allowanceBytes + this.#dataBytes;
+    const isSmall = this.#thresholds === BUSY && !candidates[0]!.mayHaveValues;
     // Use half of the remaining overhead. The other half is for the rewritten leaves and for
     // concurrent writes.
-    const part = (ROUND_OVERHEAD_MAX - this.#overhead()) / 2;
+    const part = isSmall ? 0 : (ROUND_OVERHEAD_MAX - this.#overhead()) / 2;
     const leftBytes = Math.min(scaleBytes * Math.max(part, 1 / 16), this.spareBytes / 4);
-    return filesWithin(candidates, leftBytes, this.spareBytes);
+    const files = candidates.filter(({ mayHaveValues }) => !isSmall || !mayHaveValues);
+    return filesWithin(files, leftBytes, this.spareBytes);
   }
 
   /**

@@ -24,6 +24,8 @@ export interface ValueFileUsage {
   readonly identity: string;
   /** See {@link ValueFile.isInherited}. */
   readonly isInherited: boolean;
+  /** See {@link ValueFile.mayHaveValues}. */
+  readonly mayHaveValues: boolean;
 }
 
 export class ValueFileDeletion {
@@ -66,11 +68,12 @@ export class ValueFileDeletion {
 
   usage(): ValueFileUsage[] {
     return [...this.#table.files.values()].map((file) => {
-      const { number, bytes, writing, holders, identity, isInherited } = file;
+      const { number, bytes, writing, holders, identity, isInherited, mayHaveValues } = file;
       const usedBytes = this.#log.usedBytesOf(number);
       const isClosed = !this.#table.isCurrent(file) && writing + holders === 0;
       const isUnused = isClosed && usedBytes === 0;
-      return { number, bytes, usedBytes, isHeld: holders > 0, isUnused, identity, isInherited };
+      const isHeld = holders > 0;
+      return { number, bytes, usedBytes, isHeld, isUnused, identity, isInherited, mayHaveValues };
     });
   }
 

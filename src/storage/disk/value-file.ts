@@ -26,6 +26,8 @@ export interface ValueFile {
   readonly identity: string;
   /** Whether the file may predate a split, so that other shards may have or have had data in it. */
   isInherited: boolean;
+  /** False if the file is known to contain only images of leaves. */
+  mayHaveValues: boolean;
 }
 
 /** The totals of a value log, which change when a file is linked or deleted. */
@@ -114,7 +116,7 @@ export function cannotCreateFile(cause: unknown): Error {
 export async function logFileOf(number: number, file: DiskFile, bytes: number): Promise<ValueFile> {
   const idle = { isDirty: false, writing: 0, unwrittenBytes: 0, holders: 0, isInherited: false };
   const identity = `${number}:${(await file.identity()) ?? file.path}`;
-  return { number, file, identity, bytes, settledBytes: bytes, ...idle };
+  return { number, file, identity, bytes, settledBytes: bytes, mayHaveValues: bytes > 0, ...idle };
 }
 
 /** Returns the name of a value log file within its directory. */

@@ -290,6 +290,7 @@ export class ValueFiles implements ValueLog {
     if (target.bytes + length >= 2 ** 32) throw cannotCreateFile(this.#failure);
     const location = { file: target.number, offset: target.bytes, length };
     target.unwrittenBytes += length;
+    target.mayHaveValues ||= group === EntryGroup.values;
     this.#grow(target, length);
     const wantsNext = this.#next === null && target.bytes * 2 >= this.#wantedBytesOf(target);
     if (wantsNext && !this.#isClosed) this.#opening ??= this.#openNext();
