@@ -5,6 +5,8 @@ const LF = 0x0a;
 const MINUS = 0x2d;
 /** The length of the header of an array with two elements. */
 export const PAIR_HEAD_BYTES = 4;
+/** The most that the type, the length and the line ends add to a bulk string. */
+const FRAMING_BYTES_MAX = 16;
 const [BULK, VERBATIM, BULK_ERROR, ARRAY, SET, PUSH, MAP] = Buffer.from("$=!*~>%");
 
 /** A bulk string in a reply, both with its RESP framing (`whole`) and without it (`content`). */
@@ -106,6 +108,23 @@ export function arrayOf(items: readonly Uint8Array[]): Buffer {
 /** Joins bulk strings into an array. */
 export function arrayOfStrings(strings: readonly ReplyString[]): Buffer {
   return arrayOf(strings.map(({ whole }) => whole));
+}
+
+/** Encodes an array of bulk strings. */
+export function arrayOfContents(contents: readonly Uint8Array[]): Buffer {
+  const size = contents.reduce((sum, { length }) => sum + length + FRAMING_BYTES_MAX, 0);
+  const array = Buffer.allocUnsafe(FRAMING_BYTES_MAX + size);
+  let at = array.write(`*${contents.length}`, "latin1");
+  const add = (text: string): void => {
+    for (let nth = 0; nth < text.length; nth++) array[at++] = text.charCodeAt(nth);
+  };
+  for (const content of contents) {
+    add(`\r\n$${content.length}\r\n`);
+    array.set(content, at);
+    at += content.length;
+  }
+  add("\r\n");
+  return array.subarray(0, at);
 }
 
 /** Splits a reply of `SCAN`. With `withType`, each key's `whole` includes the type after it. */

@@ -1,5 +1,5 @@
 // Tests that overload slows clients down without failing them, and that an outage still fails them.
-import { afterEach, expect, test } from "vitest";
+import { afterEach, expect, test, vi } from "vitest";
 import { changeLimits, limits } from "../../base/limits/limits.ts";
 import { SESSION_OPERATIONS_MAX } from "../../replica/operations/admission.ts";
 import { MACHINES, ShardedCluster } from "../testing/sharded-cluster.ts";
@@ -18,7 +18,10 @@ async function overloaded() {
   const cluster = await ShardedCluster.of(5, 2);
   const [from, to] = [cluster.keyIn(1), cluster.keyIn(2)];
   await cluster.run(1, "rpush", from, ...Array.from({ length: ALL }, () => "job"));
+  // Without groups and batches, each command needs its own transaction.
   changeLimits({ txnGroupOperationsMax: 1 });
+  const { gateway } = cluster.nodeOf(1).transactions;
+  vi.spyOn(gateway, "acceptsPipelines", "get").mockReturnValue(false);
   for (const number of MACHINES) {
     cluster.world.host(`n${number}`).storage.latencyMs = { min: 200, max: 200 };
   }

@@ -1,10 +1,13 @@
 // Tests which cross-shard pipelines of different connections are batched, and that they stay
 // independent.
-import { afterEach, expect, test } from "vitest";
+import { afterEach, expect, test, vi } from "vitest";
 import { type Failpoint, failpoints } from "../../base/failpoints.ts";
-import { changeLimits } from "../../base/limits/limits.ts";
+import { changeLimits, limits } from "../../base/limits/limits.ts";
 import { latin1 } from "../../base/bytes.ts";
+import { CommandId } from "../../commands/ids.ts";
 import { loadScripts } from "../../lua/loaded-engine.ts";
+import { sleep } from "../../platform/clock.ts";
+import { waitFailure } from "../../replica/outcome.ts";
 import { callOf } from "../../replica/cross-shard/rules/testing/rule-tester.ts";
 import { encodeCall } from "../../replica/cross-shard/sharded-data.ts";
 import { bulk } from "../../resp/testing/encoding.ts";
@@ -277,4 +280,134 @@ test("a coordinator without memory does not reject a script of another shard", a
     script("return redis.call('incr', KEYS[1])", cluster.keyIn(shard));
   const [replies] = await send(cluster, [1, 2, 1, 2].map(count));
   expect(replies!.map((reply) => reply.slice(0, 4))).toEqual([":1\r\n", "-OOM", ":2\r\n", "-OOM"]);
+});
+
+/** Runs callers that each send `count` writes, one after another. Returns the number of commits. */
+async function commitsOf(
+  cluster: ShardedCluster,
+  clients: ReturnType<ShardedCluster["client"]>[],
+  count: number,
+): Promise<number> {
+  reached.clear();
+  const { scheduler } = cluster.nodeOf(1).environment;
+  const callers = clients.map(async (client, number) => {
+    const [from, to] = [cluster.keyIn(1, number * 100), cluster.keyIn(2, number * 100)];
+    await sleep(scheduler, number / 10);
+    for (let sent = 0; sent < count; sent++) {
+      expect(await client.run("mset", from, `${sent}`, to, `${sent}`)).toBe(OK);
+      // A client's next command arrives in a later iteration than its reply has left.
+      await sleep(scheduler, 0.2);
+    }
+  });
+  await cluster.world.settle(Promise.all(callers));
+  return reached.get("txn.committed")!;
+}
+
+test("single writes of concurrent connections share transactions", async () => {
+  const cluster = await shardedCluster();
+  const clients = Array.from({ length: 20 }, () => cluster.client(1));
+  expect(await commitsOf(cluster, clients, 10)).toBeLessThanOrEqual(12);
+  await rest(cluster);
+  expect(await commitsOf(cluster, [clients[0]!], 10)).toBe(10);
+  expect(reached.has("txn.locked")).toBe(false);
+});
+
+test("an outage fails batched single writes as soon as a write that is alone", async () => {
+  const cluster = await shardedCluster();
+  const lines = [["rpoplpush", cluster.keyIn(2), cluster.keyIn(3)]];
+  for (const number of [2, 3]) cluster.kill(number);
+  await send(cluster, lines);
+  const failureMs = async (count: number): Promise<number> => {
+    const startMs = cluster.world.nowMs;
+    const replies = await send(cluster, ...Array.from({ length: count }, () => lines));
+    expect(replies.flat()).toEqual(Array(count).fill(expect.stringMatching(/^-CLUSTERDOWN/u)));
+    return cluster.world.nowMs - startMs;
+  };
+  expect(await failureMs(10)).toBeLessThan((await failureMs(1)) + 500);
+});
+
+test("batched writes wait only once for a participant without a quorum", async () => {
+  const cluster = await shardedCluster();
+  const { logs } = cluster.nodeOf(2).transactions;
+  const run = logs.run.bind(logs);
+  const { scheduler } = cluster.nodeOf(2).environment;
+  logs.run = async (shard, command, args) => {
+    if (shard !== 1 || command.id !== CommandId.lockTxn) return run(shard, command, args);
+    await sleep(scheduler, limits.lockedMsMax);
+    return waitFailure("shard", false);
+  };
+  const moves = [0, 100, 200].map((from) => [
+    ["rpoplpush", cluster.keyIn(1, from), cluster.keyIn(2, from)],
+  ]);
+  const startMs = cluster.world.nowMs;
+  const replies = await send(cluster, ...moves);
+  expect(replies.flat()).toEqual(Array(3).fill(expect.stringMatching(/^-CLUSTERDOWN/u)));
+  expect(cluster.world.nowMs - startMs).toBeLessThan(limits.lockedMsMax + 1_000);
+});
+
+test("a session that turns on NOLOOP is not taken for the writer of a whole batch", async () => {
+  const cluster = await shardedCluster();
+  const run = vi.spyOn(cluster.nodeOf(1).transactions.gateway, "run");
+  const clients = [0, 1, 2].map(() => cluster.client(1));
+  const replies = clients.map((client) =>
+    client.run("smove", cluster.keyIn(1), cluster.keyIn(2), "a"),
+  );
+  const { pipelines } = cluster.nodeOf(1).router;
+  const join = pipelines.run.bind(pipelines);
+  pipelines.run = (pipeline) => {
+    const ended = join(pipeline);
+    pipeline.operations[0]!.target.noLoop = true;
+    return ended;
+  };
+  await cluster.world.settle(Promise.all(replies));
+  expect(run.mock.calls.map(([{ writers }]) => writers)).toEqual([undefined, undefined]);
+});
+
+test("the callers of one connection do not alternate between two transactions", async () => {
+  const cluster = await shardedCluster();
+  const clients = Array(20).fill(cluster.client(1));
+  expect(await commitsOf(cluster, clients, 10)).toBeLessThanOrEqual(12);
+});
+
+test("a batch does not wait for a long lock that only one of its writes needs", async () => {
+  const cluster = await shardedCluster();
+  const [locked, free] = [0, 1].map((number) => keysOf(cluster, number).slice(0, 2));
+  const { logs } = cluster.nodeOf(3).transactions;
+  const run = logs.run.bind(logs);
+  const { promise: released, resolve } = Promise.withResolvers<void>();
+  logs.run = async (shard, command, args) => {
+    if (command.id === CommandId.commitParts) await released;
+    return run(shard, command, args);
+  };
+  const holding = cluster.client(3).run("msetnx", locked![0]!, "1", cluster.keyIn(3), "1");
+  await cluster.world.advance(100);
+  const client = cluster.client(1);
+  const counts = (keys: string[]): Lines => [1, 0, 1, 0, 1, 0].map((at) => ["incr", keys[at]!]);
+  const numbers = (...all: number[]): string[] => all.map((number) => `:${number}\r\n`);
+  const waiting = Promise.all(counts(locked!).map((line) => client.run(...line)));
+  const startMs = cluster.world.nowMs;
+  expect(await send(cluster, counts(free!))).toEqual([numbers(1, 1, 2, 2, 3, 3)]);
+  expect(reached.get("sessionQueue.pipeline.batched")).toBe(1);
+  expect(cluster.world.nowMs - startMs).toBeLessThan(2 * limits.txnReservationMsMax);
+  resolve();
+  expect(await cluster.world.settle(Promise.all([holding, waiting]))).toEqual([
+    ":1\r\n",
+    numbers(1, 2, 2, 3, 3, 4),
+  ]);
+});
+
+test("a request contains each source once, and sources of equal length stay apart", async () => {
+  await loadScripts();
+  const cluster = await shardedCluster();
+  const keys = [cluster.keyIn(1), cluster.keyIn(2)];
+  const order = [1, 1, 1, 2, 2, 2, 1, 1];
+  const lines = order.map((digit) => [
+    ...script(`${COUNT_BOTH} .. ARGV[1] .. ${digit} --${"x".repeat(5_000)}`, ...keys),
+    "-",
+  ]);
+  const run = vi.spyOn(cluster.nodeOf(1).transactions.logs, "run");
+  const [replies] = await send(cluster, lines);
+  expect(replies).toEqual(order.map((digit, at) => bulk(`${at + 1}-${digit}`)));
+  const [, , request] = run.mock.calls.find(([, { id }]) => id === CommandId.transact)!;
+  expect(Math.floor(request.bytes.length / 5_000)).toBe(3);
 });

@@ -2,11 +2,13 @@
 // trips between nodes, which a batch shares. See docs/internals/routing.md and decision 0047.
 import { failpoints } from "../../base/failpoints.ts";
 import { limits } from "../../base/limits/limits.ts";
+import { isScripted } from "../../commands/internal/script.ts";
 import type { Scheduler } from "../../platform/clock.ts";
+import { waitTimeoutMs } from "../../replica/outcome.ts";
 import type { ReplyTarget } from "../../replica/reply-target.ts";
 import type { CrossShardPipeline } from "./session-queue.ts";
 import type { PipelineKind, QueuedOperation } from "./queued-operation.ts";
-import type { PipelineOutcome } from "./pipeline-runs.ts";
+import { failAll, type PipelineOutcome } from "./pipeline-runs.ts";
 
 /** The commands in one batch. This bounds event loop time and slot lock time. */
 const PIPELINE_BATCH_COMMANDS_MAX = 1024;
@@ -23,6 +25,11 @@ const REMAINDER_FACTOR_MAX = 16;
 type Operations = readonly QueuedOperation[];
 /** For each pipeline, the operations that were not executed and must be retried one by one. */
 type Unexecuted = (Operations | Promise<Operations>)[];
+
+/** Returns how long the clients that a transaction has answered are awaited for the next one. */
+export function returnWaitMsAfter(transactionMs: number): number {
+  return Math.min(transactionMs * RETURN_WAIT_SHARE, RETURN_WAIT_MS_MAX);
+}
 
 /** What pipeline batching needs from its node. */
 export interface PipelineHost {
@@ -61,6 +68,11 @@ export class PipelineBatcher {
     this.#host = host;
   }
 
+  /** Whether a batch of writes is in flight, or its successor is waiting for its connections. */
+  get isWriting(): boolean {
+    return this.#writesInFlight.size > 0;
+  }
+
   /** Runs a pipeline and answers the operations that were executed. Resolves to the others. */
   run(pipeline: CrossShardPipeline): Promise<Operations> {
     const { kind, operations, shards, weight } = pipeline;
@@ -77,7 +89,9 @@ export class PipelineBatcher {
     // A request names only one session that gets no invalidations for its writes.
     const { protocol, noLoop, sessionId } = operations[0]!.target;
     const sorted = [...used].sort((left, right) => left - right);
-    const name = `${kind} ${protocol} ${noLoop === true ? sessionId : 0} ${sorted.join(" ")}`;
+    // A script may also need other shards, so it must not delay other writes.
+    const group = hasScripts(operations) ? "scripts" : kind;
+    const name = `${group} ${protocol} ${noLoop === true ? sessionId : 0} ${sorted.join(" ")}`;
     const batch = this.#batchFor(name, pipeline, slots);
     batch.pipelines.push(pipeline);
     batch.count += operations.length;
@@ -158,7 +172,7 @@ export class PipelineBatcher {
     // The answered connections usually send more before the locks are released. Without them,
     // the connections would alternate between two batches of half the size.
     batch.awaited = pipelines.length + (this.#collecting.get(name)?.pipelines.length ?? 0);
-    const waitMs = Math.min((this.#host.now() - startMs) * RETURN_WAIT_SHARE, RETURN_WAIT_MS_MAX);
+    const waitMs = returnWaitMsAfter(this.#host.now() - startMs);
     if (batch.awaited === 1) this.#sendNext(name, batch);
     else this.#host.scheduler.after(waitMs, () => this.#sendNext(name, batch));
     return unexecuted;
@@ -182,16 +196,24 @@ export class PipelineBatcher {
   async #runTogether(pipelines: readonly Operations[], kind: PipelineKind): Promise<Unexecuted> {
     let [rest, answered] = [pipelines.flat(), 0];
     let outcome: PipelineOutcome;
+    const startMs = this.#host.now();
     do {
       outcome = await this.#host.runTogether(rest, kind);
       if (typeof outcome !== "number") break;
       answered += outcome;
       rest = rest.slice(outcome);
     } while (rest.length > 0 && rest.length <= REMAINDER_FACTOR_MAX * outcome);
+    const hasWaited = this.#host.now() - startMs >= waitTimeoutMs("lock");
+    const mayUseOtherShards = hasWaited && pipelines.length > 1 && hasScripts(rest);
     return pipelines.map((operations) => {
       const own = operations.slice(Math.max(0, answered));
       answered -= operations.length;
       if (own.length === 0 || outcome === "notDone") return own;
+      if (typeof outcome === "object") {
+        // A single operation needs all shards of its batch, so it would only wait a second time.
+        const isOutage = outcome.lacksLeader || (hasWaited && !mayUseOtherShards);
+        return isOutage && operations.length === 1 ? failAll(own, outcome) : own;
+      }
       if (pipelines.length > 1) return this.#runSeparately(own, kind);
       this.#exceededMs.set(own[0]!.target, this.#host.now());
       return own;
@@ -202,4 +224,8 @@ export class PipelineBatcher {
     const exceededMs = this.#exceededMs.get(operations[0]!.target) ?? -Infinity;
     return this.#host.now() - exceededMs < limits.pipelineBackoffMs;
   }
+}
+
+function hasScripts(operations: Operations): boolean {
+  return operations.some(({ command }) => isScripted(command.id));
 }

@@ -31,6 +31,8 @@ export class QueueDispatcher implements SessionQueuesHost {
   readonly #deps: QueueDispatcherDeps;
   readonly #map: SlotMap;
   readonly #routes: RouteResolver;
+  /** The cross-shard writes that are in flight outside of batches. */
+  #loneWrites = 0;
 
   constructor(
     deps: QueueDispatcherDeps,
@@ -49,6 +51,7 @@ export class QueueDispatcher implements SessionQueuesHost {
       ownerOf: (slot) => map.ownerOf(slot),
       read: (pipelines) => readPipelines(transactions, map, pipelines),
       runTogether: async (operations, kind) => {
+        if (kind === "writes" && !transactions.gateway.acceptsBatches) return "notDone";
         const outcome = await runTogether(transactions, map, operations, kind);
         // The replies must not wait for the remaining operations of their batch.
         if (typeof outcome === "number" && outcome < operations.length) this.onAnswered();
@@ -66,18 +69,26 @@ export class QueueDispatcher implements SessionQueuesHost {
     return this.#map.version;
   }
 
-  runCrossShard(
+  get scheduler(): NodeEnvironment["scheduler"] {
+    return this.#deps.environment.scheduler;
+  }
+
+  get batchesWrites(): boolean {
+    const isWriting = this.#loneWrites > 0 || this.pipelines.isWriting;
+    return isWriting && this.#deps.transactions.gateway.acceptsBatches;
+  }
+
+  async runCrossShard(
     operations: readonly QueuedOperation[],
     route: CommandRoute,
   ): Promise<readonly QueuedOperation[]> {
-    return runCrossShard(
-      this.#deps.transactions,
-      this.#map,
-      route,
-      operations,
-      this.#deps.loadStats.keyUse,
-      this.#deps.gathers,
-    );
+    const { transactions, loadStats, gathers } = this.#deps;
+    const writes = Number(route === "several" && operations[0]!.isWrite);
+    this.#loneWrites += writes;
+    const { keyUse } = loadStats;
+    const rest = await runCrossShard(transactions, this.#map, route, operations, keyUse, gathers);
+    this.#loneWrites -= writes;
+    return rest;
   }
 
   runPipeline(pipeline: CrossShardPipeline): Promise<readonly QueuedOperation[]> {

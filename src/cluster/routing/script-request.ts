@@ -56,7 +56,7 @@ function formsPipeline(scripts: readonly QueuedOperation[]): boolean {
 }
 
 /** Encodes scripts as one operation. */
-export function encodeScripts(scripts: readonly QueuedOperation[]): Uint8Array {
+function encodeScripts(scripts: readonly QueuedOperation[]): Uint8Array {
   if (!formsPipeline(scripts)) return scripts[0]!.bytes;
   const buffer = new OperationBuffer(1024);
   const args = argsOfParts(scripts.map(({ bytes }) => bytes));
@@ -66,24 +66,6 @@ export function encodeScripts(scripts: readonly QueuedOperation[]): Uint8Array {
 
 /** The replies of the scripts that ran. One that was too long to store for a retry is null. */
 type ScriptReplies = readonly (Uint8Array | null)[];
-
-/** Decodes the reply of a pipeline of scripts. */
-export function scriptRepliesIn(reply: Uint8Array): ScriptReplies {
-  return itemsOf(reply).map((item) => (isLostItem(item) ? null : stringAt(item, 0).content));
-}
-
-/** Delivers the replies to the first scripts. */
-export function answerScripts(
-  scripts: readonly QueuedOperation[],
-  replies: ScriptReplies,
-  isRead?: boolean,
-): void {
-  for (const [index, reply] of replies.entries()) {
-    const { target, sequence } = scripts[index]!;
-    if (reply === null) target.failReply(sequence, REPLY_DISCARDED);
-    else target.rawReply(sequence, reply, isRead);
-  }
-}
 
 /** A reply target that inspects the reply for undeclared keys before passing it to the session. */
 export class ScriptRequest implements ReplyTarget {
@@ -153,7 +135,11 @@ export class ScriptRequest implements ReplyTarget {
     const replies = this.#repliesIn(unmarkPipeline(bytes));
     const undeclared = replies[0] === null ? null : readUndeclared(replies[0]!);
     const answered = undeclared === null ? replies.length : 0;
-    if (undeclared === null) answerScripts(this.#scripts, replies, isRead);
+    for (let at = 0; at < answered; at++) {
+      const [{ target, sequence }, reply] = [this.#scripts[at]!, replies[at]!];
+      if (reply === null) target.failReply(sequence, REPLY_DISCARDED);
+      else target.rawReply(sequence, reply, isRead);
+    }
     this.#onEnd({ answered, undeclared });
   }
 
@@ -172,7 +158,8 @@ export class ScriptRequest implements ReplyTarget {
 
   #repliesIn(bytes: Uint8Array): ScriptReplies {
     if (!this.#isPipeline) return [bytes];
-    if (bytes[0] === STAR) return scriptRepliesIn(bytes);
+    if (bytes[0] === STAR)
+      return itemsOf(bytes).map((item) => (isLostItem(item) ? null : stringAt(item, 0).content));
     // A single error in place of the array applies to all scripts.
     return this.#scripts.map(() => bytes);
   }

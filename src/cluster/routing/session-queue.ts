@@ -1,7 +1,7 @@
 // The queue that preserves one session's command order across shards. A session normally has
 // operations in flight in one shard and at one epoch (a counter that increases when slots leave the
 // shard). Its other operations wait here. See docs/internals/connection-order.md.
-import type { Clock } from "../../platform/clock.ts";
+import type { Clock, Timer } from "../../platform/clock.ts";
 import { isTooOldToResend, waitTimeoutMs, type WaitReason } from "../../replica/outcome.ts";
 import type { ReplyTarget } from "../../replica/reply-target.ts";
 import type { ShardEndpoint } from "./shard-endpoint.ts";
@@ -18,7 +18,7 @@ import type { PipelineKind, QueuedOperation } from "./queued-operation.ts";
 const STALL_FRACTION = 0.8;
 /** A returned operation waits this many timeouts for a local replica that is catching up. */
 const CATCH_UP_TIMEOUTS = 3;
-const PIPELINE_COMMANDS_MAX = 100;
+export const PIPELINE_COMMANDS_MAX = 100;
 /**
  * The maximum size of a pipeline, so that large values are not copied between shards needlessly.
  */
@@ -27,6 +27,8 @@ const PIPELINE_BYTES_MAX = 256 * 1024;
 const SCRIPT_WEIGHT = 1 / 8;
 /** The number of shard switches from which one transaction is faster than separate commands. */
 const SHARD_SWITCHES_MIN = 4;
+/** A single write with more slots than this gains little from a batch, and would delay it. */
+const LONE_SLOTS_MAX = 64;
 
 /** Consecutive operations of one session that span shards and run together. */
 export interface CrossShardPipeline {
@@ -44,6 +46,8 @@ export interface Routing {
   readonly route: (operation: QueuedOperation) => CommandRoute;
   /** Returns the local shard that owns all slots, or null if there is none. */
   readonly only: () => ShardEndpoint | null;
+  /** Whether cross-shard writes of this node are in flight, so that further ones are batched. */
+  readonly batchesWrites: boolean;
 }
 
 /**
@@ -95,6 +99,10 @@ export class SessionQueue {
   readonly waiting: QueuedOperation[] = [];
   /** True if the last operations ran as a pipeline, so the next command probably starts another. */
   sendsPipelines = false;
+  /** The number of operations that the next write waits for, until the timer fires. */
+  awaited: { readonly count: number; readonly timer: Timer } | null = null;
+  /** True if the operations in flight are all those that were awaited. */
+  hasAwaitedAll = false;
   /** The last time at which an operation was sent, or at which the queue became nonempty. */
   progressMs = 0;
   /** True if the operations sent last were all returned while a shard had no leader. */
@@ -310,7 +318,10 @@ export function nextDestination(
   if (only !== null)
     return queue.maySendTo(only, target) ? { kind: "shard", shard: only } : WAIT_FOR_PREDECESSORS;
   const isNothingInFlight = target.acknowledged > Math.max(queue.lastInFlight, queue.returnedUpTo);
-  const pipeline = isNothingInFlight ? pipelineAt(queue.waiting, routing.route) : null;
+  const { length } = queue.waiting;
+  if (first.isWrite && length < (queue.awaited?.count ?? 0)) return WAIT_FOR_PREDECESSORS;
+  const mayBePipeline = isNothingInFlight && (length > 1 || route === "several");
+  const pipeline = mayBePipeline ? pipelineAt(queue.waiting, routing) : null;
   if (pipeline !== null) return { kind: "pipeline", pipeline };
   const isScript = isScripted(command.id);
   const shard = route === "several" || isScript ? null : route;
@@ -326,7 +337,7 @@ export function nextDestination(
  */
 function pipelineAt(
   waiting: readonly QueuedOperation[],
-  route: (operation: QueuedOperation) => CommandRoute,
+  { route, batchesWrites }: Routing,
 ): CrossShardPipeline | null {
   const { protocol, noLoop } = waiting[0]!.target;
   let [switches, bytes, weight, mayBeLong] = [0, 0, 0, false];
@@ -344,7 +355,7 @@ function pipelineAt(
     // A transaction cannot yield during a read that turns out to be long.
     mayBeLong ||= operation.command.long !== undefined;
     if (mayBeLong && (kind === "writes" || own === "writes")) break;
-    if (next === "several") switches += switchesOfCrossShard(operation);
+    if (next === "several") switches += switchesOfCrossShard(operation, batchesWrites);
     else if (next !== before) switches++;
     before = next;
     if (kind !== "writes") kind = own;
@@ -358,9 +369,15 @@ function pipelineAt(
 
 /**
  * A read that is divided by key loses nothing in a pipeline of its own, and can then share its
- * requests with those of other connections.
+ * requests with those of other connections. A write needs a transaction anyway, so it shares one
+ * with any other such write.
  */
-function switchesOfCrossShard({ pipelineKind, command: { crossShard } }: QueuedOperation): number {
-  const isByKey = crossShard === "listsValues" || crossShard === "sumsCounts";
-  return pipelineKind === "reads" && isByKey ? SHARD_SWITCHES_MIN : 1;
+function switchesOfCrossShard(
+  { pipelineKind, slots, command: { crossShard } }: QueuedOperation,
+  batchesWrites: boolean,
+): number {
+  if (pipelineKind === "reads")
+    return crossShard === "listsValues" || crossShard === "sumsCounts" ? SHARD_SWITCHES_MIN : 1;
+  const isSmall = typeof slots === "object" && slots.length <= LONE_SLOTS_MAX;
+  return batchesWrites && isSmall ? SHARD_SWITCHES_MIN : SHARD_SWITCHES_MIN / 2;
 }

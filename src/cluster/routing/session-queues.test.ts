@@ -350,8 +350,9 @@ test.each([
     host as unknown as SessionQueuesHost,
     clockOf(() => nowMs),
   );
-  const [rename, args] = [appliedCommands.byName("rename")!, argsOf(["RENAME", "a", "b"])];
-  for (const sequence of [1, 2]) queues.enqueue(rename, true, 0, args, target as never, sequence);
+  // Blocking commands are not batched, so the second one stays in the queue.
+  const [move, args] = [appliedCommands.byName("brpoplpush")!, argsOf(["", "a", "b", "0"])];
+  for (const sequence of [1, 2]) queues.enqueue(move, true, 0, args, target as never, sequence);
   for (; nowMs < 9_000; nowMs += TICK_MS) queues.tick();
   host.mapVersion += each.migrations;
   returns[0]!();

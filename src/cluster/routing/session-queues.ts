@@ -1,7 +1,7 @@
 // Queues the operations that cannot be sent yet, because a shard has no leader or the session has
 // earlier commands in flight in another shard. A session's commands thus take effect in order,
 // unless `isRelaxed` is set. See docs/internals/connection-order.md.
-import type { Clock } from "../../platform/clock.ts";
+import type { Clock, Scheduler } from "../../platform/clock.ts";
 import { viewOf } from "../../base/bytes.ts";
 import { failpoints } from "../../base/failpoints.ts";
 import type { DataCommand } from "../../commands/command.ts";
@@ -20,11 +20,13 @@ import type { ReplyTarget } from "../../replica/reply-target.ts";
 import { Args } from "../../resp/args.ts";
 import type { ShardEndpoint } from "./shard-endpoint.ts";
 import type { SharedLogFrame } from "./shared-log-frame.ts";
+import { returnWaitMsAfter } from "./pipeline-batcher.ts";
 import { ScriptRequest } from "./script-request.ts";
 import { waitFailure, type WaitReason } from "../../replica/outcome.ts";
 import {
   SessionQueue,
   nextDestination,
+  PIPELINE_COMMANDS_MAX,
   type CrossShardPipeline,
   type NextDestination,
   type Routing,
@@ -55,6 +57,7 @@ export interface SessionQueuesHost extends Routing {
   /** Returns whether this node knows a leader for every shard. */
   hasAllLeaders(): boolean;
   readonly frame: SharedLogFrame;
+  readonly scheduler: Pick<Scheduler, "after">;
   /** Increases with each update of the slot map. */
   readonly mapVersion: number;
 }
@@ -183,7 +186,8 @@ export class SessionQueues {
       hasRerouteTimedOut: false,
     });
     // Only the head of the queue needs a wake-up. The other operations follow it.
-    if (sessionQueue.waiting.length === 1) this.#host.onAnswered();
+    const { length } = sessionQueue.waiting;
+    if (length === 1 || length === sessionQueue.awaited?.count) this.#host.onAnswered();
   }
 
   /**
@@ -282,6 +286,10 @@ export class SessionQueues {
       return;
     }
     sessionQueue.sendsPipelines = destination.kind === "pipeline";
+    sessionQueue.hasAwaitedAll =
+      sessionQueue.waiting.length >= (sessionQueue.awaited?.count ?? Infinity);
+    sessionQueue.awaited?.timer.cancel();
+    sessionQueue.awaited = null;
     if (destination.kind === "pipeline") {
       const { operations, bytes } = destination.pipeline;
       sessionQueue.waiting.splice(0, operations.length);
@@ -311,13 +319,33 @@ export class SessionQueues {
   }
 
   async #runPipeline(sessionQueue: SessionQueue, pipeline: CrossShardPipeline): Promise<void> {
-    const { mapVersion } = this.#host;
+    const [{ mapVersion }, sentMs] = [this.#host, sessionQueue.progressMs];
     const unexecuted = await this.#host.runPipeline(pipeline);
+    if (pipeline.kind === "writes" && unexecuted.length === 0)
+      this.#awaitCallers(sessionQueue, pipeline.operations.length, sentMs);
     if (unexecuted.length === pipeline.operations.length)
       this.#noteReturn(sessionQueue, mapVersion);
     if (unexecuted.length > 0) failpoints.reached?.("sessionQueue.pipeline.split");
     for (const operation of unexecuted) this.#requeue({ ...operation, pipelineKind: null });
     this.#host.onAnswered();
+  }
+
+  /**
+   * If commands have arrived during a transaction, the connection probably has independent callers,
+   * and the answered ones will send more. Without them, the callers would alternate between two
+   * transactions of half the size.
+   */
+  #awaitCallers(sessionQueue: SessionQueue, answered: number, sentMs: number): void {
+    const { waiting, hasAwaitedAll } = sessionQueue;
+    const count = Math.min(answered + waiting.length, PIPELINE_COMMANDS_MAX);
+    const hasCallers = hasAwaitedAll || (waiting.at(-1)?.sinceMs ?? sentMs) > sentMs;
+    if (!hasCallers || count <= Math.max(1, waiting.length)) return;
+    const waitMs = returnWaitMsAfter(this.#clock.monotonicMs() - sentMs);
+    const timer = this.#host.scheduler.after(waitMs, () => {
+      sessionQueue.awaited = null;
+      this.#host.onAnswered();
+    });
+    sessionQueue.awaited = { count, timer };
   }
 
   /**
@@ -379,11 +407,13 @@ export class SessionQueues {
   }
 
   async #runCrossShard(operations: readonly QueuedOperation[], route: CommandRoute): Promise<void> {
-    const { command, target, sequence } = operations[0]!;
+    const { command, pipelineKind, target, sequence } = operations[0]!;
     const sessionQueue = this.#queueOf(target, sequence);
     sessionQueue.isReadingAll = readsAllKeys(command.id);
-    const { mapVersion } = this.#host;
+    const [{ mapVersion }, sentMs] = [this.#host, sessionQueue.progressMs];
     const again = await this.#host.runCrossShard(operations, route);
+    if (route === "several" && pipelineKind === "writes" && again.length === 0)
+      this.#awaitCallers(sessionQueue, operations.length, sentMs);
     if (again.length === operations.length) this.#noteReturn(sessionQueue, mapVersion);
     if (sessionQueue.isReadingAll && again.length === 0)
       sessionQueue.progressMs = this.#clock.monotonicMs();

@@ -27,7 +27,7 @@ export interface CrossShardOperation {
   /** See `TxnRequest.writers`. */
   readonly writers?: readonly number[] | undefined;
   /** See `TxnRequest.session`. */
-  readonly session?: number;
+  readonly session?: number | undefined;
 }
 
 /** The owners of the hash slots according to this node's slot map. */

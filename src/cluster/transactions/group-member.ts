@@ -4,23 +4,28 @@ import { limits } from "../../base/limits/limits.ts";
 import { slotOfKey } from "../../base/slot.ts";
 import { CommandId } from "../../commands/ids.ts";
 import type { TxnRequest } from "../../commands/internal/leader-requests.ts";
-import { operationCommandId } from "../../commands/internal/operation.ts";
+import {
+  encodedOperation,
+  operationCommandId,
+  operationDatabase,
+} from "../../commands/internal/operation.ts";
 import { readsAllKeys } from "../../commands/internal/operation-keys.ts";
 import {
   markPipeline,
   SHORT_REPLY_BYTES_MAX,
   withoutLongReplies,
 } from "../../commands/internal/pipeline-reply.ts";
+import { scriptsOfBatch } from "../../commands/internal/repeated-sources.ts";
 import { TxnStatus } from "../../commands/internal/txn-format.ts";
 import type { OperationResult } from "../../replica/cross-shard/group-run.ts";
 import type { TxnOperation } from "../../replica/cross-shard/operation-run.ts";
 import { decodeCall } from "../../replica/cross-shard/sharded-data.ts";
 import type { Outcome } from "../../replica/outcome.ts";
 import { argumentsOf } from "../../resp/args-builder.ts";
+import { arrayOfContents } from "../../resp/reply-parts.ts";
 
 const RUN_AGAIN = Uint8Array.of(TxnStatus.finished);
 const TOO_LARGE = Uint8Array.of(TxnStatus.tooLarge);
-const LINE_END = Buffer.from("\r\n");
 
 export class GroupMember {
   readonly request: TxnRequest;
@@ -49,11 +54,24 @@ export class GroupMember {
     this.readsAllKeys = readsAllKeys(id);
     this.isBatch = (request.flags.budgetCode ?? 0) > 0;
     this.#isScriptPipeline = id === CommandId.scriptPipeline;
-    const all = this.#isScriptPipeline
-      ? argumentsOf(decodeCall(operation, 2).args, 1)
-      : [operation];
+    const batch = this.#isScriptPipeline ? decodeCall(operation, 2).args : null;
+    const all = batch === null ? [operation] : argumentsOf(batch, 1);
+    const scripts = batch && scriptsOfBatch(batch);
     const [{ writers }, isBatched] = [request, this.isBatch];
-    this.operations = all.map((bytes) => ({ bytes, protocol, writers, isBatched }));
+    this.operations = all.map((bytes, at) => ({
+      bytes,
+      script: scripts?.[at],
+      protocol,
+      writers,
+      isBatched,
+    }));
+  }
+
+  /** Returns one of the operations as its client's node had encoded it. */
+  originalOf(index: number): Uint8Array {
+    const { bytes, script } = this.operations[index]!;
+    if (script === undefined) return bytes;
+    return encodedOperation(CommandId.script, operationDatabase(bytes, 0), script);
   }
 
   /** Returns the reply for the gateway, given the results of at least the first operation. */
@@ -62,10 +80,7 @@ export class GroupMember {
     // Alone, the operation may succeed, because a single shard has wider limits.
     if (reply === null || (isAborted && this.isBatch)) return TOO_LARGE;
     if (!this.#isScriptPipeline) return reply;
-    const parts: Uint8Array[] = [Buffer.from(`*${results.length}\r\n`)];
-    for (const each of results)
-      parts.push(Buffer.from(`$${each.reply!.length}\r\n`, "latin1"), each.reply!, LINE_END);
-    return Buffer.concat(parts);
+    return arrayOfContents(results.map((each) => each.reply!));
   }
 
   /** Returns what a retry gets. If the request had no effect, it simply runs again. */

@@ -114,10 +114,14 @@ export class GroupTxn {
   async #attempt(mode: LockMode): Promise<number> {
     invariant(this.state === "running", "no attempt follows a proposed commit");
     const attempt = new TxnAttempt(this.#host, this.#coordinator, this.#plan);
-    attempt.locks.isForRead = this.#members.every(({ readsAllKeys }) => readsAllKeys);
+    const areBatches = this.#members.every(({ isBatch }) => isBatch);
+    attempt.locks.avoidsLongLocks =
+      areBatches || this.#members.every(({ readsAllKeys }) => readsAllKeys);
     const end = await attempt.run(mode);
     if (typeof end !== "number" && "run" in end) return this.#commit(attempt.locks, end);
     this.#end(attempt.locks, UNCHANGED);
+    // Most operations of a batch do not need the slots of the long lock, and must not wait for it.
+    if (areBatches && attempt.locks.hasMetLongLock) return MUST_RUN_ALONE;
     if (typeof end === "number") return end;
     this.#fail(attempt.locks, end);
     return TxnStatus.done;
@@ -203,7 +207,7 @@ export class GroupTxn {
       for (const { member, own, reply: bytes } of decided) {
         const times = own.map(({ usec }) => usec);
         const usec = Math.max(...times);
-        const timed = member.operations[times.indexOf(usec)]!.bytes;
+        const timed = member.originalOf(times.indexOf(usec));
         member.answer({ outcome: "done", reply: bytes, usec, timed });
       }
     };

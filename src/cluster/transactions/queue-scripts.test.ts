@@ -2,13 +2,11 @@
 // declare the keys of the queue, and compute the key of each job.
 import { beforeAll, expect, test } from "vitest";
 import type { DataCommand } from "../../commands/command.ts";
-import { requestTxnCommand } from "../../commands/internal/leader-requests.ts";
 import { lockTxnCommand } from "../../commands/internal/txn-lock.ts";
-import { encodeStep } from "../../commands/testing/command-tester.ts";
 import { loadScripts } from "../../lua/loaded-engine.ts";
 import type { Outcome } from "../../replica/outcome.ts";
 import type { Args } from "../../resp/args.ts";
-import { GroupHarness, type Placement, type Words } from "./testing/group-harness.ts";
+import { GroupHarness, type Placement } from "./testing/group-harness.ts";
 import { script } from "./testing/group-mix.ts";
 import type { InFlightStep } from "./testing/shard-network.ts";
 
@@ -21,7 +19,6 @@ const COUNT = "return redis.call('llen', KEYS[2])";
 /** Its followers apply an entry one event loop iteration after the leader has replied. */
 class QueueHarness extends GroupHarness {
   lockSteps = 0;
-  requestBytes = 0;
 
   constructor(placement: Placement) {
     super(1);
@@ -34,7 +31,6 @@ class QueueHarness extends GroupHarness {
 
   override run(shard: number, command: DataCommand, args: Args, database = 0): Promise<Outcome> {
     if (command === lockTxnCommand) this.lockSteps++;
-    if (command === requestTxnCommand) this.requestBytes += args.span;
     return super.run(shard, command, args, database);
   }
 
@@ -111,18 +107,5 @@ test("a probe takes its locks if a declared key keeps changing", async () => {
   await harness.settle();
   expect(await reply).toMatch(/^:\d+/u);
   expect(harness.evaluations).toBeLessThanOrEqual(6);
-  harness.check();
-});
-
-test("a request contains each source once", async () => {
-  const harness = new QueueHarness("leader");
-  const padded = (source: string, length: number): Words => script(source.padEnd(length), KEYS);
-  const pair = [padded(ADD, 10_000), padded(COUNT, 20_000)];
-  // The last source has the length of another one.
-  const scripts = [...pair, ...pair, ...pair, script("", KEYS), padded("return 7", 10_000)];
-  const steps = scripts.map((words) => encodeStep(words));
-  const reply = await harness.complete(["kvorum.script-pipeline", ...steps]);
-  expect(reply.match(/:\d+/gu)).toEqual([":1", ":1", ":2", ":2", ":3", ":3", ":7"]);
-  expect(harness.requestBytes).toBeLessThan(42_000);
   harness.check();
 });

@@ -33,7 +33,7 @@ const WRONG_PROBES_MAX = 4;
 /** A waiting script copies the values of a call that follows a longer chain of writes. */
 const DEPTH_MAX = 16;
 
-/** Ends an attempt whose first request has a long script, which must not delay the others. */
+/** Ends an attempt whose first request has a long script or needs a long lock. */
 export const MUST_RUN_ALONE = -1;
 
 /**

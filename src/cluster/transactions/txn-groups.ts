@@ -12,6 +12,8 @@ import type { TxnHost } from "./txn-host.ts";
 
 /** After a backlog, blind writes join groups for this multiple of `txnGroupWaitMsMax`. */
 const BACKLOG_FACTOR = 10;
+/** A batch ignores the rest of a longer queue, which may concern only one of its operations. */
+const BATCH_QUEUE_LENGTH_MAX = 2;
 
 /** Requests that will run together, with their numbers of operations and slots. */
 interface Group {
@@ -90,10 +92,10 @@ export class TxnGroups {
   }
 
   /** Returns the largest number of transactions that hold or await one of a request's slots. */
-  #queueLengthOf({ slots }: GroupMember): number {
+  #queueLengthOf({ slots, isBatch }: GroupMember): number {
     let length = 0;
     for (const slot of slots) length = Math.max(length, this.#busy.get(slot) ?? 0);
-    return length;
+    return isBatch ? Math.min(length, BATCH_QUEUE_LENGTH_MAX) : length;
   }
 
   /** Dispatches after the requests that have arrived together. */
@@ -177,7 +179,8 @@ export class TxnGroups {
 
 function fits({ members, operations, slots }: Group, member: GroupMember): boolean {
   const first = members[0]!;
-  if (first.runsAlone || member.runsAlone) return false;
+  // Only a group of batches gives up at a long lock.
+  if (first.runsAlone || member.runsAlone || first.isBatch !== member.isBatch) return false;
   if (first.request.flags.allSlots !== member.request.flags.allSlots) return false;
   if (member.request.operation.length > limits.scriptedEntryBytesMax) return false;
   return (

@@ -42,8 +42,9 @@ export class TxnLocks implements LockedSlots {
   readonly byShard: Map<number, HeldLock> = new Map();
   /** The shards that may hold a lock, and must be finalized. */
   readonly participants: Set<number> = new Set();
-  /** Whether {@link acquireAll} gives up at a long lock, because it only serves a read. */
-  isForRead = false;
+  /** Whether a step that waits gives up at a long lock, because its gateway has another way. */
+  avoidsLongLocks = false;
+  hasMetLongLock = false;
   readonly #host: TxnHost;
   readonly #map: SlotOwners;
   /** The owners of the locked slots. */
@@ -74,7 +75,7 @@ export class TxnLocks implements LockedSlots {
   async acquire(slots: ReadonlySet<number>, waits: boolean): Promise<Obstacle | null> {
     invariant(!waits || this.participants.size === 0, "an extension never waits");
     const byShard = Map.groupBy(slots, (slot) => this.#map.shardOf(slot));
-    if (waits || injectedBugs.extensionWaits) return this.#lockInOrder([...byShard], NO_FLAGS);
+    if (waits || injectedBugs.extensionWaits) return this.#lockInOrder([...byShard], false);
     const flags = { ...NO_FLAGS, noWait: true };
     const ends = await Promise.all(
       [...byShard].map(([shard, own]) => this.#lock(shard, own, flags)),
@@ -87,14 +88,15 @@ export class TxnLocks implements LockedSlots {
   async acquireAll(): Promise<Obstacle | null> {
     invariant(this.participants.size === 0, "a transaction waits for all slots without locks");
     const shards = this.#map.shards.map((shard): [number, number[]] => [shard, []]);
-    const flags = { ...NO_FLAGS, allSlots: true, hasAllKeys: this.isForRead };
-    const obstacle = await this.#lockInOrder(shards, flags);
+    const obstacle = await this.#lockInOrder(shards, true);
     return obstacle ?? (this.hasAll ? null : TxnStatus.wrongShard);
   }
 
-  async #lockInOrder(shards: [number, number[]][], flags: TxnFlags): Promise<Obstacle | null> {
+  async #lockInOrder(shards: [number, number[]][], allSlots: boolean): Promise<Obstacle | null> {
+    const flags = { ...NO_FLAGS, allSlots, hasAllKeys: this.avoidsLongLocks };
     for (const [shard, slots] of shards.sort(([left], [right]) => left - right)) {
       const obstacle = await this.#lock(shard, slots, flags);
+      this.hasMetLongLock = obstacle === TxnStatus.locked;
       if (obstacle !== null) return obstacle;
     }
     return null;

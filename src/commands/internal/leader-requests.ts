@@ -23,7 +23,7 @@ import {
   putNames,
 } from "./txn-format.ts";
 import { packSlots, unpackSlots } from "./migration-steps.ts";
-import { packRepeatedSources, unpackRepeatedSources } from "./repeated-sources.ts";
+import { unpackRepeatedSources } from "./repeated-sources.ts";
 
 const common = {
   flags: ["write"],
@@ -163,14 +163,12 @@ export function txnRequestArguments(
   transaction: Omit<TxnRequest, "requestId">,
 ): Args {
   const { flags, protocol, isScript, logsCommands = false, shards, operation } = transaction;
-  const packed = packRepeatedSources(operation);
-  const kind =
-    (isScript ? IS_SCRIPT : 0) | (logsCommands ? LOGS_COMMANDS : 0) | (packed ? IS_PACKED : 0);
+  const kind = (isScript ? IS_SCRIPT : 0) | (logsCommands ? LOGS_COMMANDS : 0);
   const head = packTxnHeader(requestId, (out) => {
     out.u8(flagBits(flags)).u8(protocol).u8(kind);
     return transaction.session === undefined ? out : out.f64(transaction.session);
   });
-  const parts = [head, packed ?? operation];
+  const parts = [head, operation];
   for (const { shard, names } of shards) {
     const keys = pack((out) => putNames(out.u32(shard), names.keys));
     parts.push(keys, packNames(names.system));

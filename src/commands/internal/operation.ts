@@ -14,6 +14,8 @@ export const OPERATION_ORIGIN = 1;
 export const OPERATION_RESP3 = 2;
 /** The flag for a retry that must not run after a later write of its session. */
 const OPERATION_ORDERED_RETRY = 4;
+/** The flag for a script of a batch whose source is that of an earlier one. It is never logged. */
+export const OPERATION_SHARED_SOURCE = 8;
 /**
  * The size of the header before the origin or the arguments: length, command ID, database and
  * flags.
@@ -24,7 +26,7 @@ export const OPERATION_ORIGIN_BYTES = 24;
 
 const ID_AT = 4;
 const DATABASE_AT = 6;
-const FLAGS_AT = 7;
+export const FLAGS_AT = 7;
 const INITIAL_BYTES = 16 * 1024;
 /** A larger buffer is not kept for reuse. */
 const KEPT_BYTES_MAX = 2 * 1024 * 1024;
@@ -217,9 +219,15 @@ export function encodedOperation(
   args: Args,
   flags = 0,
 ): Buffer {
+  const size = operationBytes(args);
+  if (size > SLAB_ITEM_BYTES_MAX) {
+    const own = new OperationBuffer(size);
+    encodeOperation(own, commandId, database, flags, args);
+    return own.share();
+  }
   encodeOperation(scratch, commandId, database, flags, args);
   const bytes = Buffer.from(scratch.bytes.subarray(0, scratch.length));
-  scratch.recycle();
+  scratch.clear();
   return bytes;
 }
 

@@ -152,7 +152,7 @@ export interface TxnFlags {
   readonly keysOnly: boolean;
   /**
    * The operation scans all keys, so every shard sends all its keys. For a lock step, see
-   * `rejectAllKeysRead`.
+   * `rejectAtLongLock`.
    */
   readonly hasAllKeys: boolean;
   /** The prepare step does not wait for locks, because other shards are prepared concurrently. */

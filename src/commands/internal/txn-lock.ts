@@ -74,12 +74,12 @@ export function slotsRequestedBy(args: Args): readonly number[] {
 }
 
 /**
- * Marks the lock step of a read of all keys so that it is rejected when it is applied. Returns
- * false for the step of any other transaction.
+ * Marks a lock step that avoids long locks so that it is rejected when it is applied. Returns false
+ * for any other lock step.
  *
  * @param args They are modified in place, so they must point into the batch that becomes the entry.
  */
-export function rejectAllKeysRead(args: Args): boolean {
+export function rejectAtLongLock(args: Args): boolean {
   if (!prepareFlagsOf(args).hasAllKeys) return false;
   args.bytes[afterTxnHeader(args) + 4]! |= REJECTED_BIT;
   return true;

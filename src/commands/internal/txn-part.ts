@@ -2,7 +2,7 @@
 // step that unlocks the shard's slots and runs them. See
 // docs/internals/cross-shard-transactions.md.
 import { ByteReader, pack } from "../../base/byte-cursor.ts";
-import { viewOf } from "../../base/bytes.ts";
+import { LOOP_BYTES_MAX, viewOf } from "../../base/bytes.ts";
 import { crc32 } from "../../base/checksum.ts";
 import { injectedBugs } from "../../base/injected-bugs.ts";
 import { Args } from "../../resp/args.ts";
@@ -236,9 +236,12 @@ export function runWrites(context: CommandContext, args: Args): boolean {
         if (stepFilter) stepFilter.run(command, context, own, capture, at);
         else applyObserved(command, context, own, capture);
       });
-      const reply = capture.take();
-      notice.add(context.work + reply.length / ELEMENT_BYTES);
-      checksum = crc32(reply, 0, reply.length, checksum);
+      // Taking a long reply also releases its buffer.
+      const isShort = capture.length <= LOOP_BYTES_MAX && !capture.overflowed;
+      const reply = isShort ? capture.bytes : capture.take();
+      const { length } = isShort ? capture : reply;
+      notice.add(context.work + length / ELEMENT_BYTES);
+      checksum = crc32(reply, 0, length, checksum);
     }
   });
   context.database = database;

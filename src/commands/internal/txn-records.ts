@@ -200,7 +200,7 @@ function readPreparedRecord(keyspace: Keyspace, ref: Ref, { owner, number }: Txn
 function readCommittedRecord(keyspace: Keyspace, ref: Ref, { owner, number }: TxnId): CommittedTxn {
   // Copy the bytes, because the record may be removed or relocated before they are read.
   const value = keyspace.valueBytesOf(ref);
-  const input = new ByteReader(Uint8Array.from(value));
+  const input = new ByteReader(new Uint8Array(value));
   return { owner, number, sinceMs: input.f64(), outcomes: unpackOutcomes(input.rest()) };
 }
 

@@ -132,12 +132,14 @@ export function withDependencies(
   calls: readonly ShardCall[],
   covered: Set<ShardCall>,
   coveredUpTo = -1,
-): ShardCall[] {
-  const [needed, unvisited] = [[...calls], [...calls]];
+): readonly ShardCall[] {
   for (const call of calls) if (call.isWrite) covered.add(call);
+  const isCovered = (call: ShardCall): boolean => call.position <= coveredUpTo || covered.has(call);
+  if (calls.length === 1 && calls[0]!.after.every(isCovered)) return calls;
+  const [needed, unvisited] = [[...calls], [...calls]];
   for (let call = unvisited.pop(); call !== undefined; call = unvisited.pop()) {
     for (const earlier of call.after) {
-      if (earlier.position <= coveredUpTo || covered.has(earlier)) continue;
+      if (isCovered(earlier)) continue;
       covered.add(earlier);
       unvisited.push(earlier);
       if (earlier.isWrite) needed.push(earlier);

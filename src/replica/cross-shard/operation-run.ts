@@ -11,7 +11,13 @@ import {
   slotsToCheck,
   storeTokenCommand,
 } from "../../commands/internal/once.ts";
-import { isScripted, ScriptFlag, unscripted } from "../../commands/internal/script.ts";
+import { operationDatabase } from "../../commands/internal/operation.ts";
+import {
+  isScripted,
+  scriptCommand,
+  ScriptFlag,
+  unscripted,
+} from "../../commands/internal/script.ts";
 import { FIRST_STEP } from "../../commands/internal/steps.ts";
 import {
   execCommand,
@@ -47,6 +53,8 @@ const UNCHANGED = Buffer.from("*0\r\n");
 /** An encoded operation with the RESP version of its client. */
 export interface TxnOperation {
   readonly bytes: Uint8Array;
+  /** The arguments of a script in a batch, whose bytes may lack the source. */
+  readonly script?: Args | undefined;
   readonly protocol: number;
   /** See `TxnRequest.writers`. */
   readonly writers?: readonly number[] | undefined;
@@ -103,12 +111,16 @@ export class OperationRun implements OperationEffects {
   }
 
   /** Returns the reply. If the operation is aborted, it has no effects and the reply is invalid. */
-  *run({ bytes, protocol, writers = [], isBatched = false }: TxnOperation): Pausable<Uint8Array> {
+  *run(operation: TxnOperation): Pausable<Uint8Array> {
+    const { bytes, script, protocol, writers = [], isBatched = false } = operation;
     this.#isBatched = isBatched;
     this.#writers = writers;
     this.#run.writer = writers[0] ?? 0;
     this.#reply.reset(protocol);
-    const call = this.#decode(bytes);
+    const call =
+      script === undefined
+        ? this.#decode(bytes)
+        : { command: scriptCommand, args: script, database: operationDatabase(bytes, 0), protocol };
     this.#isScripted = isScripted(call.command.id);
     this.hasToken = unscripted(call.command.id) === CommandId.stampedOnce;
     const reply = yield* this.hasToken ? this.#runOnce(call.args) : this.#runWhole(call);

@@ -1,14 +1,15 @@
 // The replies that a transaction has received from other nodes. A script cannot wait for one, so
 // it guesses, and runs again when the real reply is known.
-import { viewOf } from "../../base/bytes.ts";
 import { crc32 } from "../../base/checksum.ts";
 import { injectedBugs } from "../../base/injected-bugs.ts";
 import { limits } from "../../base/limits/limits.ts";
-import { operationArgumentCount, operationKind } from "../../commands/internal/operation.ts";
 import type { ShardCall } from "./call-graph.ts";
 import { type Evaluation, EvaluationStatus } from "./evaluator.ts";
 import { nextScan } from "./scan-ahead.ts";
 import type { ValueCopies } from "./value-copies.ts";
+
+/** The command ID, database, flags and number of arguments of an encoded call. */
+const [SHAPE_AT, SHAPE_BYTES] = [4, 8];
 
 /** A command with its seed and its earlier writes, which determine its result under a lock. */
 export interface RememberedCall {
@@ -115,6 +116,5 @@ function pageNameOf(shard: number, operation: Uint8Array): string {
 }
 
 function shapeOf(operation: Uint8Array): number {
-  const view = viewOf(operation);
-  return operationKind(operation, view, 0) + operationArgumentCount(view, 0) * 2 ** 26;
+  return crc32(operation, SHAPE_AT, SHAPE_BYTES) >> 2;
 }

@@ -147,7 +147,7 @@ export class ShardRun {
   }
 
   /** Returns some calls, and the writes before them whose keys have not been requested yet. */
-  callsToCopy(calls: readonly ShardCall[]): ShardCall[] {
+  callsToCopy(calls: readonly ShardCall[]): readonly ShardCall[] {
     return withDependencies(calls, this.#copiedWrites);
   }
 

@@ -9,6 +9,7 @@ import {
   OPERATION_RESP3,
   operationCommandId,
   operationDatabase,
+  operationFlags,
 } from "../../commands/internal/operation.ts";
 import { Args } from "../../resp/args.ts";
 
@@ -19,6 +20,8 @@ export interface ClientCall {
   readonly args: Args;
   readonly database: number;
   readonly protocol: number;
+  /** The result of {@link encodeCall}, if it is the memory of `args`. */
+  readonly operation?: Uint8Array | undefined;
   /** Makes a read a step of its shard's part, like a write. */
   readonly isLogged?: boolean;
   /** The ranks of a write's keyspace events. By default, they follow all earlier ones. */
@@ -34,8 +37,14 @@ export function takeRanks(data: ShardedData, count: number): number[] | undefine
 }
 
 /** Encodes a call as an operation whose flags have its RESP version. */
-export function encodeCall({ command, args, database, protocol }: ClientCall): Uint8Array {
-  return encodedOperation(command.id, database, args, protocol === 3 ? OPERATION_RESP3 : 0);
+export function encodeCall(call: ClientCall): Uint8Array {
+  const { command, args, database, protocol, operation } = call;
+  if (operation === args.bytes) return operation;
+  return encodedOperation(command.id, database, args, flagsOf(protocol));
+}
+
+function flagsOf(protocol: number): number {
+  return protocol === 3 ? OPERATION_RESP3 : 0;
 }
 
 /** Decodes an operation. The arguments point into its bytes. */
@@ -43,7 +52,8 @@ export function decodeCall(bytes: Uint8Array, protocol: number): ClientCall {
   const [view, args] = [viewOf(bytes), new Args(16)];
   decodeOperation(bytes, view, 0, args);
   const command = appliedCommands.byId(operationCommandId(view, 0))!;
-  return { command, args, database: operationDatabase(bytes, 0), protocol };
+  const operation = operationFlags(bytes, 0) === flagsOf(protocol) ? bytes : undefined;
+  return { command, args, database: operationDatabase(bytes, 0), protocol, operation };
 }
 
 /**

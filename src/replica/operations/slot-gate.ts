@@ -20,7 +20,7 @@ import {
 } from "../../commands/internal/operation-keys.ts";
 import { injectedBugs } from "../../base/injected-bugs.ts";
 import { isDuplicatePrepare, rejectNoWait } from "../../commands/internal/txn-steps.ts";
-import { rejectAllKeysRead, slotsAddedBy } from "../../commands/internal/txn-lock.ts";
+import { rejectAtLongLock, slotsAddedBy } from "../../commands/internal/txn-lock.ts";
 import { isLateLock } from "../../commands/internal/migration-steps.ts";
 import {
   checkBeforePropose,
@@ -349,9 +349,9 @@ export class SlotGate {
       return false;
     }
     if (rejectNoWait(id, this.#args)) return false;
-    // A read of all keys gives up, so that it releases the shards that it has already locked.
+    // A read of all keys or a batch gives up, and releases the shards that it has already locked.
     if (this.#longLocks.hasAnyOf(slots))
-      return id !== CommandId.lockTxn || !rejectAllKeysRead(this.#args);
+      return id !== CommandId.lockTxn || !rejectAtLongLock(this.#args);
     // Reserve the slots. Otherwise, other operations could keep locking them and starve this one.
     // Behind a lock that is admitted but not proposed, the reservation covers only the rest of the
     // batch: that lock may be checked again, and must not wait for its own successor. This request

@@ -2,7 +2,6 @@
 // names that clients use.
 import type { DataCommand } from "../../commands/command.ts";
 import { CommandId } from "../../commands/ids.ts";
-import { decodeOperation } from "../../commands/internal/operation.ts";
 import {
   functionNameOf,
   hasScriptFlag,
@@ -11,7 +10,7 @@ import {
   unscripted,
 } from "../../commands/internal/script.ts";
 import { sha1Hex } from "../../lua/sha1.ts";
-import { Args } from "../../resp/args.ts";
+import type { Args } from "../../resp/args.ts";
 import { argsOf, argumentsOf } from "../../resp/args-builder.ts";
 import type { CommandEntry } from "./command-entry.ts";
 import type { CommandTable } from "../../commands/table.ts";
@@ -23,27 +22,16 @@ export function timedEntryOf(
   args: Args,
 ): CommandEntry | undefined {
   if (command.id === CommandId.effects) return undefined;
-  const script = scriptOf(command, args);
-  if (script !== null) return commands.byName(commandNameOf(script));
+  if (command.id === CommandId.script) return commands.byName(commandNameOf(args));
   return commands.byName(unscripted(command.id) === CommandId.exec ? "exec" : command.name);
 }
 
 /** Converts the arguments of a script to those of its command, and returns others unchanged. */
 export function clientArgsOf(command: DataCommand, args: Args, source?: Uint8Array): Args {
-  const script = scriptOf(command, args);
-  if (script === null) return args;
-  const text = source ?? script.bytesAt(SOURCE_INDEX);
-  const called =
-    commandNameOf(script) === "evalsha" ? sha1Hex(text) : functionNameOf(script) || text;
-  return argsOf(["", called, ...argumentsOf(script, SOURCE_INDEX + 1)]);
-}
-
-/** Scripts that share a cross-shard transaction are timed together, and count as the first one. */
-function scriptOf({ id }: DataCommand, args: Args): Args | null {
-  if (id !== CommandId.scriptPipeline) return id === CommandId.script ? args : null;
-  const first = new Args();
-  decodeOperation(args.bytes, args.view, args.offset(1), first);
-  return first;
+  if (command.id !== CommandId.script) return args;
+  const text = source ?? args.bytesAt(SOURCE_INDEX);
+  const called = commandNameOf(args) === "evalsha" ? sha1Hex(text) : functionNameOf(args) || text;
+  return argsOf(["", called, ...argumentsOf(args, SOURCE_INDEX + 1)]);
 }
 
 function commandNameOf(script: Args): string {

@@ -9,7 +9,7 @@ import { contentOf, elementsOf, NOTHING } from "./replies.ts";
 
 /** The rule for `LMOVE` and its variants. */
 export function movesElement(run: CommandRun, popsLeft: boolean, pushesLeft: boolean): Uint8Array {
-  run.validate();
+  if (run.args.count > 3) run.validate();
   // As in Redis, the push is reported before the pop.
   const pushRanks = takeRanks(run.data, 1);
   const reply = run.call(popsLeft ? "lpop" : "rpop", [run.args.bytesAt(1)]);

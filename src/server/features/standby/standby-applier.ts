@@ -2,7 +2,7 @@
 // may do it at any time.
 import { DbError } from "../../../base/errors.ts";
 import type { KvorumNode } from "../../../cluster/node.ts";
-import { runAsTransaction } from "../../../cluster/routing/cross-shard-operations.ts";
+import { runAsTransaction } from "../../../cluster/routing/pipeline-runs.ts";
 import type { DataCommand } from "../../../commands/command.ts";
 import {
   replicateArguments,
