@@ -10,6 +10,8 @@ const INCREMENT = "return redis.call('INCR', KEYS[1])";
 /** Slow links keep an entry in flight for long enough that requests gather behind a script. */
 const DELAY_MS = { min: 4, max: 6 };
 const PAUSE_MS_MAX = 10;
+/** A write with more than 64 keys joins no batch, so each rival requests its own locks. */
+const KEY_PAIRS = 33;
 
 /**
  * Transactions compete for a key in the lowest shard, where they wait for their locks first.
@@ -33,8 +35,9 @@ export async function locksBehindScripts(context: ScenarioContext): Promise<void
   };
   const compete = async (): Promise<void> => {
     const rivals = Array.from({ length: RIVALS }, () => context.client(machine));
+    const pairs = Array.from({ length: KEY_PAIRS }, () => [hot, "1", other, "1"]).flat();
     for (; rounds.left > 0; rounds.left--)
-      await Promise.all(rivals.map((each) => each.sendUntilOk(["MSET", hot, "1", other, "1"])));
+      await Promise.all(rivals.map((each) => each.sendUntilOk(["MSET", ...pairs])));
     for (const each of rivals) each.disconnect();
   };
   await context.expectReply(
