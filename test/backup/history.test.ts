@@ -94,16 +94,9 @@ it("tracks keys through slot migrations and cross-shard commands", async () => {
   await runCommands(client, "MSET a 1 b 1 c 1");
   await backUp(lab, server, directory);
   await ensureShards(server.port, 3);
-  await runCommands(
-    client,
-    "MSET a 2 b 2 c 2",
-    "MULTI",
-    "INCR a",
-    "INCR b",
-    "INCR c",
-    "INCR a",
-    "EXEC",
-  );
+  // In one pipeline, these two would share a transaction.
+  await runCommands(client, "MSET a 2 b 2 c 2");
+  await runCommands(client, "MULTI", "INCR a", "INCR b", "INCR c", "INCR a", "EXEC");
   await runCommands(client, "INCR b", "FLUSHDB", "FLUSHALL", "SET c 9");
   await backUp(lab, server, directory);
   let moves = 0;
