@@ -411,3 +411,17 @@ test("a request contains each source once, and sources of equal length stay apar
   const [, , request] = run.mock.calls.find(([, { id }]) => id === CommandId.transact)!;
   expect(Math.floor(request.bytes.length / 5_000)).toBe(3);
 });
+
+test("a batch ends before the order of its notifications would be lost", async () => {
+  const cluster = await shardedCluster();
+  changeLimits({ txnEventRanksMax: 5 });
+  for (const number of MACHINES) {
+    const { notifications } = cluster.nodeOf(number).transactions.logs;
+    Object.defineProperty(notifications, "hasEvents", { value: true });
+  }
+  const keys = [cluster.keyIn(1), cluster.keyIn(2)];
+  const exec = ["exec", "", ...keys.map((key) => latin1(encodeCall(callOf(`incr ${key}`))))];
+  const [replies] = await send(cluster, [exec, exec, exec, exec]);
+  expect(replies).toEqual([1, 2, 3, 4].map((n) => `*2\r\n${`:${n}\r\n`.repeat(2)}`));
+  expect(reached.get("txn.committed")).toBe(2);
+});

@@ -62,6 +62,7 @@ export class GroupRun {
       const startMs = clock.monotonicMs();
       const isFull = run.writtenBytes + replyBytes > limits.scriptedEntryBytesMax;
       if (results.length > 0 && (isFull || startMs - firstMs > RUN_MS_MAX)) break;
+      const [savepoint, { nextRank }] = [run.savepoint(), run];
       const details = new OperationRun(run, this.scripts, writer);
       const own = yield* details.run(operation);
       const { isAborted, hasEffects } = details;
@@ -71,8 +72,13 @@ export class GroupRun {
         this.scripts.usesThread = run.isIncomplete = true;
       }
       if (run.isIncomplete) return results;
-      // The operation may succeed if it is the first of its transaction.
-      if (isAborted && results.length > 0) break;
+      const isUnranked = (run.nextRank ?? 0) > limits.txnEventRanksMax;
+      // The operation may succeed, with ordered events, if it is the first of its transaction.
+      if ((isAborted || isUnranked) && results.length > 0) {
+        run.rollBackTo(savepoint);
+        run.nextRank = nextRank;
+        break;
+      }
       const reply = isAborted ? abortReplyOf(run.failure, details) : own;
       replyBytes += own.length;
       results.push({
@@ -83,7 +89,7 @@ export class GroupRun {
         usec: (clock.monotonicMs() - startMs) * 1000,
       });
       // A later operation could write another value under a version that has been returned.
-      if (isAborted || run.hasReservedVersion) break;
+      if (isAborted || isUnranked || run.hasReservedVersion) break;
     }
     // A later run that got further would need more slots and replies.
     this.#keep(results.length);
