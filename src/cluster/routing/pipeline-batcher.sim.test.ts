@@ -425,3 +425,23 @@ test("a batch ends before the order of its notifications would be lost", async (
   expect(replies).toEqual([1, 2, 3, 4].map((n) => `*2\r\n${`:${n}\r\n`.repeat(2)}`));
   expect(reached.get("txn.committed")).toBe(2);
 });
+
+test("small transactions do not keep overtaking one that needs all their slots", async () => {
+  const cluster = await shardedCluster();
+  const { scheduler } = cluster.nodeOf(1).environment;
+  cluster.world.fabric.delayMs = { min: 2, max: 2 };
+  const pairs = [0, 100].map((from) => [cluster.keyIn(1, from), cluster.keyIn(3, from)]);
+  const state = { isRunning: true };
+  const rivals = pairs.map(async (keys, at) => {
+    const client = cluster.client(2 + at);
+    await sleep(scheduler, 7 * at);
+    while (state.isRunning) await client.run("msetnx", keys[0]!, "1", keys[1]!, "1");
+  });
+  await cluster.world.advance(100);
+  const startMs = cluster.world.nowMs;
+  const all = pairs.flat().flatMap((key) => [key, "2"]);
+  expect(await cluster.run(1, "msetnx", ...all)).toBe(":0\r\n");
+  expect(cluster.world.nowMs - startMs).toBeLessThan(limits.txnGroupWaitMsMax / 2);
+  state.isRunning = false;
+  await cluster.world.settle(Promise.all(rivals));
+});

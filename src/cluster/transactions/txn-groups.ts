@@ -126,10 +126,15 @@ export class TxnGroups {
     const nowMs = this.#host.scripts.clock.monotonicMs();
     const groups = new Set<Group>();
     const bySlot = new Map<number, Group>();
+    const reserved = new Set<number>();
     this.#waiting = this.#waiting.filter((member) => {
       const intervals = (nowMs - member.sinceMs) / limits.txnGroupWaitMsMax;
       const isOverdue = intervals >= 1;
-      if (!isOverdue && this.#isBlocked(member)) return true;
+      if (!isOverdue && (this.#isBlocked(member) || !member.slots.isDisjointFrom(reserved))) {
+        // Otherwise, small requests could keep overtaking one with many slots.
+        for (const slot of member.slots) reserved.add(slot);
+        return true;
+      }
       const overlapping = new Set([...member.slots].flatMap((slot) => bySlot.get(slot) ?? []));
       const joined = [...overlapping].find((group) => fits(group, member));
       if (!isOverdue && overlapping.size > (joined === undefined ? 0 : 1)) return true;
